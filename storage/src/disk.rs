@@ -1,8 +1,7 @@
-//! The file operations that storage needs, as a trait, so that the simulator can run the same code
-//! on a disk that tears, loses and fails. Never decides what is written or when.
+//! File system traits, which let the simulator run the storage code on a faulty in-memory disk.
 //!
-//! What is asked of every disk: D1, what a completed flush covers is durable. D2, after a crash
-//! each sector of an unflushed write is old or new, and all other sectors are untouched.
+//! Storage assumes that data covered by a completed flush is durable (D1), and that after a crash
+//! each sector of an unflushed write is old or new while other sectors are untouched (D2).
 
 pub(crate) mod data_dir;
 pub(crate) mod dir_mutex;
@@ -17,35 +16,35 @@ use std::{fmt, io};
 
 /// How [`Disk::open`] opens a file.
 ///
-/// A file system without O_DIRECT gives buffered files instead: a completed flush covers them too.
-/// Only quorums for trials are on such a file system.
+/// If the file system lacks `O_DIRECT`, the direct modes fall back to buffered I/O, which a flush
+/// also makes durable. Only trial (non-production) clusters run on such a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// Buffered, to read; the file must exist.
+    /// Opens an existing file for buffered reads.
     Read,
-    /// O_DIRECT, to read what is on the disk and not in memory; the file must exist.
+    /// Opens an existing file for direct reads, which bypass the page cache.
     ReadDirect,
-    /// Buffered, to write and read; created, or emptied if it exists.
+    /// Creates or truncates a file for buffered reads and writes.
     Create,
-    /// Buffered, to write and read; the file must exist and keeps its content.
+    /// Opens an existing file for buffered reads and writes.
     Update,
-    /// O_DIRECT, to write and read; the file must exist.
+    /// Opens an existing file for direct reads and writes.
     Direct,
-    /// O_DIRECT, to write and read; created, or emptied if it exists.
+    /// Creates or truncates a file for direct reads and writes.
     CreateDirect,
 }
 
 impl OpenMode {
-    /// Whether the file bypasses the page cache: positions, lengths and memory must be aligned.
+    /// Returns whether the file bypasses the page cache: positions, lengths and memory must be
+    /// aligned.
     #[must_use]
     pub fn is_direct(self) -> bool {
         matches!(self, Self::ReadDirect | Self::Direct | Self::CreateDirect)
     }
 }
 
-/// A file system, as far as storage uses one. Cloning gives another handle of the same one.
-///
-/// Every operation blocks; none belongs on a loop that responds to peers.
+/// A cloneable handle to a file system. All operations block, so they must not run on an event
+/// loop.
 pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
@@ -53,25 +52,25 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Creates `dir` and its parents; no error if it exists.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
 
-    /// Names of the files in `dir`, sorted. Directories are left out.
+    /// Returns the names of the files in `dir`, sorted. Directories are left out.
     ///
     /// # Errors
-    /// What the file system says; `NotFound` if there is no such directory.
+    /// Returns any I/O error; `NotFound` if there is no such directory.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
     /// Opens a file.
     ///
     /// # Errors
-    /// What the file system says; `NotFound` if the mode asks for an existing file.
+    /// Returns any I/O error; `NotFound` if the mode asks for an existing file.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Self::File>;
 
-    /// Length of a file in bytes, without opening it where that is possible.
+    /// Returns the length of a file in bytes, without opening it where that is possible.
     ///
     /// # Errors
-    /// What the file system says; `NotFound` if there is no such file.
+    /// Returns any I/O error; `NotFound` if there is no such file.
     fn file_bytes(&self, path: &Path) -> io::Result<u64> {
         self.open(path, OpenMode::Read)?.len()
     }
@@ -80,37 +79,37 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// durable after [`Disk::sync_dir`].
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file. Durable after [`Disk::sync_dir`].
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
     /// Makes creations, renames and removals in `dir` durable.
     ///
     /// # Errors
-    /// What the file system says. Final: a failed flush is never tried again.
+    /// Returns any I/O error. A failed flush must not be retried.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Sixteen bytes that no other log has and that no client can know.
+    /// Generates a unique, unpredictable 16-byte ID.
     ///
     /// # Errors
-    /// What the source of randomness says.
+    /// Fails if the random source fails.
     fn unique_id(&self) -> io::Result<[u8; 16]>;
 }
 
 /// An open file of a [`Disk`]. Positions and lengths in bytes.
 pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
-    /// Length of the file.
+    /// Returns the length of the file.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     fn len(&self) -> io::Result<u64>;
 
-    /// Whether the file has no bytes.
+    /// Returns whether the file has no bytes.
     ///
     /// # Errors
     /// As [`DiskFile::len`].
@@ -121,29 +120,30 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// Reads at `pos`; may give fewer bytes than asked, 0 only at the end of the file.
     ///
     /// # Errors
-    /// What the file system says; `Interrupted` may be tried again.
+    /// Returns any I/O error; `Interrupted` may be tried again.
     fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize>;
 
     /// Writes at `pos`; may take fewer bytes than given.
     ///
     /// # Errors
-    /// What the file system says; `Interrupted` may be tried again.
+    /// Returns any I/O error; `Interrupted` may be tried again.
     fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize>;
 
     /// Cuts or extends (with zeros) the file to `len`.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     fn set_len(&self, len: u64) -> io::Result<()>;
 
-    /// Sees to it that the first `bytes` of the file have room, without changing what is read from
-    /// it. Where a file system cannot do that, nothing happens.
+    /// Allocates space for the first `bytes` without changing the file's length or content. Does
+    /// nothing if unsupported.
     ///
     /// # Errors
-    /// What the file system says; `StorageFull` or `QuotaExceeded` if there is not so much.
+    /// Returns any I/O error, including `StorageFull` and `QuotaExceeded`.
     fn reserve_room(&self, bytes: u64) -> io::Result<()>;
 
-    /// A part of a finished file as memory. `None`: it must be read, which also names a bad block.
+    /// Memory-maps part of an immutable file. On `None`, the caller falls back to reads, which also
+    /// report bad blocks.
     #[doc(hidden)]
     fn map(&self, _start: u64, _bytes: usize) -> Option<quorate_ring::Mapped> {
         None
@@ -158,16 +158,16 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
         Ok(false)
     }
 
-    /// The first byte that is at most allocated, and was never written. `None`: it is not known.
+    /// Returns the position of the first never-written byte, if known.
     #[doc(hidden)]
     fn first_unwritten(&self) -> Option<u64> {
         None
     }
 
-    /// Makes the content durable, and of the metadata what reading it needs (fdatasync).
+    /// Flushes the content and the metadata needed to read it (fdatasync).
     ///
     /// # Errors
-    /// What the file system says. Final: a failed flush is never tried again.
+    /// Returns any I/O error. A failed flush must not be retried.
     fn sync_data(&self) -> io::Result<()>;
 
     /// Makes content and metadata durable (fsync).
@@ -177,11 +177,11 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     fn sync_all(&self) -> io::Result<()>;
 }
 
-/// How often a write or read that was interrupted or cut short is tried again before it counts as
-/// failed. Named so that no loop is endless; real interruptions come once or twice.
+/// The retry limit for interrupted or short I/O. It only prevents endless loops, as one or two
+/// retries normally suffice.
 const ATTEMPTS_MAX: usize = 64;
 
-/// Whether a failed read or write (never a flush) may simply be done again.
+/// Returns whether a failed read or write (never a flush) may simply be done again.
 pub(crate) fn is_retriable(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -229,11 +229,10 @@ pub(crate) fn write_all(file: &impl DiskFile, mut buf: &[u8], mut pos: u64) -> i
     Ok(())
 }
 
-/// Fills `buf` from `pos` on as far as the file goes and returns how far that was. A short read is
-/// never taken for the end of the file: only a read of nothing is.
+/// Reads at `pos` until `buf` is full or the file ends, and returns the byte count.
 ///
 /// # Errors
-/// The first error that is not an interruption.
+/// Returns the first error that is not an interruption.
 pub(crate) fn read_full(file: &impl DiskFile, buf: &mut [u8], pos: u64) -> io::Result<usize> {
     let mut filled = 0;
     let mut idle = 0;
@@ -251,10 +250,10 @@ pub(crate) fn read_full(file: &impl DiskFile, buf: &mut [u8], pos: u64) -> io::R
     Ok(filled)
 }
 
-/// The whole content of a small file, at most `max` bytes of it.
+/// Returns the whole content of a small file, at most `max` bytes of it.
 ///
 /// # Errors
-/// What the file system says; `FileTooLarge` if the file is longer than `max`.
+/// Returns any I/O error; `FileTooLarge` if the file is longer than `max`.
 pub(crate) fn read_file<D: Disk>(disk: &D, path: &Path, max: usize) -> io::Result<Vec<u8>> {
     let file = disk.open(path, OpenMode::Read)?;
     let len = usize::try_from(file.len()?).unwrap_or(usize::MAX);
@@ -267,10 +266,10 @@ pub(crate) fn read_file<D: Disk>(disk: &D, path: &Path, max: usize) -> io::Resul
     Ok(content)
 }
 
-/// `path` as a file of `disk`, or `None` if there is none.
+/// Converts a `NotFound` error into `None`.
 ///
 /// # Errors
-/// Everything but `NotFound`.
+/// Passes all other errors through.
 pub(crate) fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),

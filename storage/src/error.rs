@@ -1,12 +1,12 @@
-//! What can go wrong with the log on disk, one enum per caller's task. Peers' mistakes are not here
-//! (they are `format::BatchError`), nor are our own (they are asserts).
+//! Errors from opening, writing and reading the log. Invalid input from peers is a
+//! `quorate_format::BatchError` instead, and internal bugs are assertions.
 
 use crate::disk::replace::is_no_room;
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-/// What storage was doing with a file.
+/// The file operation during which an error occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Creating a directory.
@@ -17,13 +17,13 @@ pub enum Operation {
     Open,
     /// Reading.
     Read,
-    /// Writing a group or a block.
+    /// Writing to a file.
     Write,
-    /// Finding room for a file that will grow.
+    /// Preallocating disk space for a file.
     Allocate,
     /// Flushing a file.
     Flush,
-    /// Cutting a file.
+    /// Changing a file's length.
     SetLen,
     /// Renaming a file.
     Rename,
@@ -31,11 +31,11 @@ pub enum Operation {
     Remove,
     /// Flushing a directory.
     FlushDir,
-    /// Writing a group and flushing it.
+    /// Writing batches to a segment and flushing them (a group commit).
     WriteGroup,
-    /// Replacing a small file as a whole.
+    /// Replacing a state file.
     WriteStateFile,
-    /// Finding the batch boundary to cut at.
+    /// Finding the batch boundary for a log truncation.
     Truncate,
 }
 
@@ -60,24 +60,25 @@ impl fmt::Display for Operation {
     }
 }
 
-/// The disk failed, or what is on it is not what was written. Final: the log takes nothing more and
-/// the node stops. Nothing is tried again, as after a failed flush nobody knows what is durable.
-/// Only where there is no room for something that nothing depends on yet, the log goes on and says
-/// so: [`LogEvent::DiskFull`](crate::LogEvent::DiskFull).
+/// An I/O failure or unexpected file content.
+///
+/// On the write path this is fatal and never retried, because durability is unknown after a failed
+/// flush. The exception is running out of space for a file that nothing depends on yet, which is
+/// reported as [`LogEvent::DiskFull`](crate::LogEvent::DiskFull).
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {} at byte {position}: {source}{}", path.display(), advice(.source))]
 pub struct StorageError {
-    /// What was done.
+    /// The operation that failed.
     pub operation: Operation,
-    /// To which file or directory.
+    /// The affected file or directory.
     pub path: PathBuf,
-    /// At which byte; 0 where there is none.
+    /// The byte position in the file, or 0 if not applicable.
     pub position: u64,
-    /// What the file system said.
+    /// The underlying I/O error.
     pub source: io::Error,
 }
 
-/// Names a limit that the kernel's words do not name.
+/// Returns advice for errors caused by a process resource limit.
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         _ if error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) => {
@@ -92,19 +93,19 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 impl StorageError {
-    /// Whether there was no room, on the file system or for this user, and that is all. After a
-    /// failed flush nobody knows what is durable, whatever the reason.
+    /// Returns whether this is a retriable out-of-space or quota error. A failed flush never is,
+    /// because it leaves durability unknown.
     #[must_use]
     pub fn is_no_room(&self) -> bool {
         let flushes = [Operation::Flush, Operation::FlushDir, Operation::WriteGroup];
         is_no_room(&self.source) && !flushes.contains(&self.operation)
     }
 
-    /// Whether the file cannot be read because it is damaged. Another try would fail as well.
+    /// Returns whether a read failed because of corruption, so that retrying would not help.
     #[doc(hidden)]
     #[must_use]
     pub fn is_damage(&self) -> bool {
-        /// What Linux says of a sector that cannot be read.
+        /// The Linux error number for an unreadable sector.
         const EIO: i32 = 5;
         let kinds = [io::ErrorKind::InvalidData, io::ErrorKind::UnexpectedEof];
         let source = &self.source;
@@ -123,9 +124,9 @@ impl StorageError {
     }
 }
 
-/// Names the operation and the file of a failed call.
+/// An extension trait that adds the operation and path to an I/O error.
 pub(crate) trait Context<T> {
-    /// The same, as a [`StorageError`].
+    /// Wraps the error in a [`StorageError`].
     fn during(self, operation: Operation, path: &Path) -> Result<T, StorageError>;
 }
 
@@ -135,15 +136,15 @@ impl<T> Context<T> for io::Result<T> {
     }
 }
 
-/// What to do about a damaged log.
+/// The repair advice appended to corruption errors.
 const ADVICE: &str = "Restore the undamaged file, or format this voter again if all other voters \
                       run and are in sync (see \"Damage\" in docs/repair.md)";
 
-/// Why the log was not opened. Unless it is `Storage`, nothing on the disk was changed.
+/// An error from opening the log. A log that fails validation is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// Bytes that were durable are not what was written: neither a crash nor a torn write does
-    /// that. Restore the directory from another voter, or format it anew where that is safe.
+    /// Durable data is corrupt in a way that no crash or torn write explains. Restore the directory
+    /// from another voter, or reformat it if that is safe.
     #[error(
         "{} is corrupt at byte {position}: expected {expected}, found {found}. {}",
         segment.display(), ADVICE
@@ -151,14 +152,14 @@ pub enum RecoveryError {
     Corrupt {
         /// The segment file.
         segment: PathBuf,
-        /// Byte of the segment where the fault begins.
+        /// The byte position of the corruption in the segment.
         position: u64,
-        /// What should stand there.
+        /// A description of the expected content.
         expected: String,
-        /// What stands there.
+        /// A description of the actual content.
         found: String,
     },
-    /// The segments do not follow each other.
+    /// There is an offset gap between segments.
     #[error(
         "no segment holds offsets {from} to {to}: {} is missing, or the segment before it is \
          truncated. The next segment is {}. {}",
@@ -167,9 +168,9 @@ pub enum RecoveryError {
     MissingSegment {
         /// End of the log before the gap (exclusive).
         from: Offset,
-        /// Base offset of the segment behind the gap.
+        /// The base offset of the segment after the gap.
         to: Offset,
-        /// That segment.
+        /// The path of the segment after the gap.
         next: PathBuf,
     },
     /// The log does not begin at 0 and no snapshot covers what is before it.
@@ -180,10 +181,10 @@ pub enum RecoveryError {
     MissingSnapshot {
         /// Directory of the log.
         dir: PathBuf,
-        /// Its first offset.
+        /// The log start offset.
         log_start: Offset,
     },
-    /// There were records, and there is no segment.
+    /// No segment exists, although other files show that the log had records.
     #[error(
         "{} has no segment, but its other files show that the log contained records. Check that \
          the right volume is mounted. {}",
@@ -193,8 +194,8 @@ pub enum RecoveryError {
         /// Directory of the log.
         dir: PathBuf,
     },
-    /// The node was killed, and the end of its log is not what it was then. The records may have
-    /// been acknowledged.
+    /// The log is shorter than it was before a crash. The missing records may have been
+    /// acknowledged.
     #[error(
         "{} {fault}. The newest records of this node are lost, so it does not start. {}",
         file.display(), ADVICE
@@ -202,10 +203,10 @@ pub enum RecoveryError {
     EndLost {
         /// The segment file.
         file: PathBuf,
-        /// What is wrong with it.
+        /// A description of the problem with the segment.
         fault: String,
     },
-    /// The clean-shutdown marker names another end than the log has.
+    /// The log end differs from the one in the clean-shutdown marker.
     #[error(
         "{} was closed cleanly at offset {closed_end}, but its segments end at {found_end}. \
          {}",
@@ -214,12 +215,12 @@ pub enum RecoveryError {
     EndMismatch {
         /// Directory of the log.
         dir: PathBuf,
-        /// What the marker says (exclusive).
+        /// The end offset (exclusive) in the clean-shutdown marker.
         closed_end: Offset,
-        /// What the segments hold (exclusive).
+        /// The end offset (exclusive) found in the segments.
         found_end: Offset,
     },
-    /// The log has an epoch that quorum-state does not know: the vote of that epoch may be lost.
+    /// The log has a later epoch than `quorum-state`, so a vote may have been lost.
     #[error(
         "{} has records of epoch {log_epoch}, but its quorum-state file ends at epoch \
          {quorum_epoch}. Restore the newest quorum-state file, or format this voter again (see \
@@ -231,10 +232,10 @@ pub enum RecoveryError {
         dir: PathBuf,
         /// Epoch of a batch in the log.
         log_epoch: Epoch,
-        /// What quorum-state says.
+        /// The epoch stored in `quorum-state`.
         quorum_epoch: Epoch,
     },
-    /// quorum-state has an epoch that no quorum reaches by elections after the log's last one.
+    /// The epoch in `quorum-state` is implausibly far ahead of the log.
     #[error(
         "{} has epoch {quorum_epoch}, but the log beside it ends at epoch {log_epoch}. No quorum \
          has that many elections, so the file is damaged. Format this voter again (see \"Damage\" \
@@ -244,7 +245,7 @@ pub enum RecoveryError {
     EpochLeap {
         /// The quorum-state file.
         path: PathBuf,
-        /// What it says.
+        /// The epoch stored in `quorum-state`.
         quorum_epoch: Epoch,
         /// Epoch of the last record.
         log_epoch: Epoch,
@@ -258,7 +259,7 @@ pub enum RecoveryError {
         /// The partition.metadata file.
         path: PathBuf,
     },
-    /// There is no room for what a log needs to begin with.
+    /// There is not enough disk space to open the log.
     #[error(
         "no room for the log in {}: it needs {needed} bytes free on this file system ({source}). \
          Free disk space, or reduce metadata.log.segment.bytes",
@@ -267,12 +268,12 @@ pub enum RecoveryError {
     NoRoom {
         /// Directory of the log.
         dir: PathBuf,
-        /// Bytes for a segment and the small files.
+        /// The free bytes needed for one segment and the state files.
         needed: u64,
-        /// What could not be done.
+        /// The operation that ran out of space.
         source: StorageError,
     },
-    /// A small file of the log is unreadable.
+    /// A state file is missing or invalid.
     #[error(transparent)]
     StateFile(#[from] StateFileError),
     /// The disk failed.
@@ -280,16 +281,16 @@ pub enum RecoveryError {
     Storage(#[from] StorageError),
 }
 
-/// A small file (quorum-state, leader-epoch-checkpoint, ...) cannot be used. It is never guessed
-/// at: a lost vote may be cast twice.
+/// An error from loading a state file such as `quorum-state`. There is no fallback to defaults,
+/// because a node that forgets its vote could vote twice.
 #[derive(Debug, thiserror::Error)]
 pub enum StateFileError {
-    /// The file is there, but is not what it should be.
+    /// The file's content is invalid.
     #[error("{} is malformed: {reason}{}", path.display(), restore_advice(path))]
     Malformed {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// Why the content is invalid.
         reason: String,
     },
     /// The file has a format of a later release.
@@ -303,10 +304,10 @@ pub enum StateFileError {
         path: PathBuf,
         /// Version in the file.
         found: i64,
-        /// Versions that are read.
+        /// The versions that this release can read.
         supported: &'static str,
     },
-    /// It must be there and is not.
+    /// A required state file does not exist.
     #[error(
         "{} is missing, although the log was in use. Without the file, this node would forget its \
          votes. Restore it, or format this voter again (see \"Damage\" in docs/repair.md)",
@@ -316,7 +317,7 @@ pub enum StateFileError {
         /// The file.
         path: PathBuf,
     },
-    /// The voters are not those that the file was written with.
+    /// The configured voters differ from those stored in the file.
     #[error(
         "{} stores voter ids {stored:?}, but controller.quorum.voters {}. Voter ids cannot change: \
          restore the stored ids in the configuration",
@@ -325,9 +326,9 @@ pub enum StateFileError {
     OtherVoters {
         /// The file.
         path: PathBuf,
-        /// In the file, ascending.
+        /// The voter IDs in the file, sorted.
         stored: Vec<NodeId>,
-        /// In the configuration, ascending.
+        /// The voter IDs in the configuration, sorted.
         configured: Vec<NodeId>,
     },
     /// The disk failed.
@@ -335,7 +336,8 @@ pub enum StateFileError {
     Storage(#[from] StorageError),
 }
 
-/// The node itself replaces a damaged `quorate-voters`.
+/// Returns repair advice for a corrupt state file. `quorate-voters` needs none, because the node
+/// replaces it.
 fn restore_advice(path: &Path) -> String {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("quorate-voters") => String::new(),
@@ -354,25 +356,25 @@ fn has_voters(configured: &[NodeId]) -> String {
     }
 }
 
-/// Why a read of the log gave nothing. The log itself goes on.
+/// An error from reading the log. The log remains usable.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The disk failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// A batch is not what was written.
+    /// A batch failed validation.
     #[error("{} is corrupt at byte {position}, offset {offset}: {fault}", segment.display())]
     Corrupt {
         /// The segment file.
         segment: PathBuf,
         /// Where the batch begins.
         position: u64,
-        /// The offset that should stand there.
+        /// The expected base offset of the batch.
         offset: Offset,
-        /// What is wrong with it.
+        /// The check that the batch failed.
         fault: ReadFault,
     },
-    /// The log was cut or its files replaced since the read was planned. Plan again.
+    /// The log was truncated or its files replaced after the read was planned. Plan a new read.
     #[error("{} no longer contains offset {offset}", segment.display())]
     Gone {
         /// The segment file.
@@ -382,29 +384,29 @@ pub enum ReadError {
     },
 }
 
-/// What is wrong with a batch that was read.
+/// The reason why a batch failed validation during a read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadFault {
-    /// It is no whole batch with a matching checksum.
+    /// The batch is incomplete, malformed or fails its checksum.
     #[error(transparent)]
     Batch(#[from] quorate_format::BatchError),
-    /// It is whole, and stands in another's place.
+    /// The batch is intact but has the wrong base offset.
     #[error("the batch has offset {found}")]
     Offset {
-        /// Where it says that it belongs.
+        /// The base offset in the batch header.
         found: Offset,
     },
-    /// It is whole, and not of the epoch that the log has there.
+    /// The batch is intact but has the wrong leader epoch.
     #[error("the batch has epoch {found}, but the log has epoch {expected} at this offset")]
     Epoch {
-        /// What the log has.
+        /// The log's epoch at this offset.
         expected: Epoch,
-        /// What the batch says.
+        /// The epoch in the batch header.
         found: Epoch,
     },
 }
 
-/// A fault at a position of a segment or a snapshot.
+/// The position and description of corruption found in a segment or snapshot file.
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
     pub position: u64,

@@ -1,5 +1,4 @@
-//! The log while it is open: the writer and what it hands out, the index of what is durable, and
-//! the files beside the segments.
+//! The open log: its writer, read path, derived state and state files.
 
 pub(crate) mod access_tables;
 pub(crate) mod ages;

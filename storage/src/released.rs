@@ -124,7 +124,7 @@ pub fn restore_backup(
     };
     restore.run(&FileDisk, progress)
 }
-/// Carries out everything that the writer wants.
+/// Runs the writer's pending I/O synchronously until none remains.
 fn settle<D: Disk>(writer: &mut LogWriter<D>) -> Result<(), StorageError> {
     while let Some(io) = writer.poll() {
         match io {

@@ -11,16 +11,17 @@ use std::path::{Path, PathBuf};
 
 const _: () = assert!(BLOCK_BYTES == quorate_ring::BUFFER_ALIGNMENT);
 
-/// A running node writes its last segment, and may still cut the one before it.
+/// The number of trailing segments that a running node may modify: the active one and the one being
+/// sealed.
 pub(crate) const UNFINISHED_SEGMENTS: usize = 2;
 
-/// A prepared segment that has no offset yet.
+/// The file name of a preallocated segment.
 pub(crate) const SPARE_NAME: &str = "segment.spare";
-/// The same, not yet finished: worthless after a crash.
+/// The file name of a segment during preallocation. Recovery deletes it.
 pub(crate) const SPARE_UNFINISHED_NAME: &str = "segment.spare.tmp";
-/// End of the name of every file that is not finished: nobody misses it.
+/// The suffix of temporary files, which are safe to delete.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
-/// End of the name of a snapshot that is not finished.
+/// The suffix of incomplete snapshots.
 pub(crate) const PART_SUFFIX: &str = ".part";
 
 /// The files that belong to a segment.
@@ -43,12 +44,12 @@ impl SegmentFile {
     }
 }
 
-/// Path of a segment's file: twenty digits and the extension (Kafka's `LogFileUtils`).
+/// Returns the path of a segment's file: twenty digits and the extension (Kafka's `LogFileUtils`).
 pub(crate) fn segment_path(dir: &Path, base: Offset, file: SegmentFile) -> PathBuf {
     dir.join(format!("{:020}.{}", base.0, file.extension()))
 }
 
-/// The base offset in a segment's file name, and which of its files it is.
+/// Returns the base offset in a segment's file name, and which of its files it is.
 pub(crate) fn parse_segment_name(name: &str) -> Option<(Offset, SegmentFile)> {
     let (base, extension) = parse_offset_name(name)?;
     let mut files = SegmentFile::ALL.into_iter();
@@ -56,7 +57,7 @@ pub(crate) fn parse_segment_name(name: &str) -> Option<(Offset, SegmentFile)> {
     Some((base, file))
 }
 
-/// The offset and the extension of a file that is named by an offset.
+/// Returns the offset and the extension of a file that is named by an offset.
 fn parse_offset_name(name: &str) -> Option<(Offset, &str)> {
     let (digits, extension) = name.split_once('.')?;
     if digits.len() != 20 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -65,18 +66,18 @@ fn parse_offset_name(name: &str) -> Option<(Offset, &str)> {
     Some((Offset(digits.parse().ok()?), extension))
 }
 
-/// Whether this is what Kafka knows of producers at an offset. It writes one whenever it opens a
-/// log, and makes them anew where they are missing.
+/// Returns whether `name` is a Kafka producer snapshot. Kafka writes one whenever it opens a log,
+/// and rebuilds missing ones.
 pub(crate) fn is_kafkas_producers(name: &str) -> bool {
     parse_offset_name(name).is_some_and(|(_, extension)| extension == "snapshot")
 }
 
-/// The name of the snapshot of all before `end`; `epoch` is that of the last batch.
+/// Returns the file name of the snapshot with end offset `end` and last epoch `epoch`.
 pub(crate) fn snapshot_name(end: Offset, epoch: Epoch) -> String {
     format!("{:020}-{:010}.checkpoint", end.0, epoch.0)
 }
 
-/// The end offset and the epoch in a snapshot's name: twenty digits, `-`, ten digits,
+/// Returns the end offset and the epoch in a snapshot's name: twenty digits, `-`, ten digits,
 /// `.checkpoint`.
 pub(crate) fn parse_snapshot_id(name: &str) -> Option<OffsetAndEpoch> {
     let (end, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
@@ -90,27 +91,27 @@ pub(crate) fn parse_snapshot_id(name: &str) -> Option<OffsetAndEpoch> {
     ))
 }
 
-/// The end offset in a snapshot's name.
+/// Returns the end offset in a snapshot's name.
 pub(crate) fn parse_snapshot_name(name: &str) -> Option<Offset> {
     parse_snapshot_id(name).map(|id| id.offset)
 }
 
-/// Whether this is a snapshot that was not finished, or that Kafka was about to remove.
+/// Returns whether this is a snapshot that was not finished, or that Kafka was about to remove.
 pub(crate) fn is_unfinished_snapshot(name: &str) -> bool {
     name.ends_with(".checkpoint.part") || name.ends_with(".checkpoint.deleted")
 }
 
-/// Whether this is the snapshot that a quorum is formatted with, which names its first voters.
+/// Returns whether `name` is the bootstrap snapshot, which holds the initial voters.
 pub(crate) fn is_first_snapshot(name: &str) -> bool {
     name == snapshot_name(Offset(0), Epoch(0))
 }
 
-/// `position` cut down to a block boundary.
+/// Rounds `position` down to a block boundary.
 pub(crate) fn block_floor(position: u64) -> u64 {
     position / BLOCK * BLOCK
 }
 
-/// `position` raised to a block boundary.
+/// Rounds `position` up to a block boundary.
 pub(crate) fn block_ceil(position: u64) -> u64 {
     position.div_ceil(BLOCK) * BLOCK
 }
@@ -122,35 +123,39 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    /// The layout with room for `data_bytes` of batches (rounded down to blocks, at least one).
+    /// Returns the layout with room for `data_bytes` of batches (rounded down to blocks, at least
+    /// one).
     pub(crate) fn for_data(data_bytes: u64) -> Self {
         Self {
             file_bytes: block_floor(data_bytes).max(BLOCK) + MARK_SLOTS * BLOCK,
         }
     }
 
-    /// The layout of a file of this length, if an active segment can be that long.
+    /// Returns the layout of a file of this length, if an active segment can be that long.
     pub(crate) fn of_file(file_bytes: u64) -> Option<Self> {
         let fits = file_bytes.is_multiple_of(BLOCK) && file_bytes > MARK_SLOTS * BLOCK;
         fits.then_some(Self { file_bytes })
     }
 
-    /// Length of the file.
+    /// Returns the length of the file.
     pub(crate) fn file_bytes(self) -> u64 {
         self.file_bytes
     }
 
-    /// Room for batches; the mark slots begin here.
+    /// Returns the segment's capacity for batches in bytes. The recovery metadata starts at this
+    /// position.
     pub(crate) fn data_bytes(self) -> u64 {
         self.data_bytes_before(MARK_SLOTS)
     }
 
-    /// The same in a segment with so many slots.
+    /// Returns the segment's capacity for batches if its last `slots` blocks hold recovery
+    /// metadata.
     pub(crate) fn data_bytes_before(self, slots: u64) -> u64 {
         self.file_bytes - slots * BLOCK
     }
 
-    /// Where the mark of group `sequence` stands.
+    /// Returns the file position of the recovery metadata for write number `sequence`. Writes use
+    /// the segment's last blocks in rotation.
     pub(crate) fn mark_position(self, sequence: u64) -> u64 {
         self.data_bytes() + sequence % MARK_SLOTS * BLOCK
     }
@@ -160,7 +165,8 @@ impl Layout {
 mod tests {
     use super::*;
 
-    /// Conformance 297.
+    /// Conformance 297. Segment and snapshot file names use Kafka's format, and parsing rejects
+    /// other names.
     #[test]
     fn names_are_kafkas_and_come_back() {
         let path = segment_path(Path::new("d"), Offset(42), SegmentFile::TimeIndex);

@@ -1,10 +1,15 @@
-//! Snapshots of the log (KIP-630): files `<end offset>-<epoch>.checkpoint` that replace all records
-//! before their end offset. `make.rs` makes one from the snapshot before and the log since.
-//! `download.rs` stores one that another node sends. `read.rs` reads one for replicas and for
-//! consumers.
+//! Log snapshots (KIP-630).
 //!
-//! Batches in a snapshot keep their offsets, so one file serves both. `format/snapshot.rs` has its
-//! first and last batch. A file gets its name when all of it is durable.
+//! A snapshot is a file named `<end offset>-<epoch>.checkpoint` that replaces all records before
+//! its end offset, so that old segments can be deleted.
+//!
+//! - `make.rs` creates a snapshot from the previous snapshot and the records after it.
+//! - `download.rs` stores a snapshot received from another node.
+//! - `read.rs` serves snapshots to replicas and consumers.
+//!
+//! Batches in a snapshot keep their original offsets, so the same file serves both replicas and
+//! consumers. The header and footer batches are defined in `quorate-format`. A snapshot gets its
+//! final file name only after all of its contents are durable.
 
 pub(crate) mod check;
 pub(crate) mod digest;

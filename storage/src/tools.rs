@@ -1,4 +1,4 @@
-//! What commands do with the directory of a log that no node has open, and with snapshot files.
+//! Offline operations on logs and snapshots: backup, restore, dump, verify and disaster recovery.
 
 pub(crate) mod backup;
 pub(crate) mod checkpoint;

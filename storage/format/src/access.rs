@@ -22,7 +22,7 @@ const CLEAR: u8 = 0;
 const PUT: u8 = 1;
 const DELETE: u8 = 2;
 
-/// One of the tables.
+/// The identifier of an access control table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum AccessTable {
@@ -30,7 +30,7 @@ pub enum AccessTable {
     Rules,
     /// The number of rules for each kind of resource.
     Resources,
-    /// Facts about all tables.
+    /// Metadata about the access control tables as a whole.
     Facts,
 }
 
@@ -38,12 +38,12 @@ impl AccessTable {
     pub const ALL: [Self; 4] = [Self::Users, Self::Rules, Self::Resources, Self::Facts];
 }
 
-/// One change of the tables.
+/// One edit of the access control tables.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum AccessEdit<'a> {
     Clear,
-    /// Without a value, the key is deleted.
+    /// Sets a key in a row, or deletes it if `value` is `None`.
     Set {
         table: AccessTable,
         row: &'a [u8],
@@ -53,8 +53,10 @@ pub enum AccessEdit<'a> {
 }
 
 impl<'a> AccessEdit<'a> {
+    /// Appends the encoded edit to `out`.
+    ///
     /// # Panics
-    /// If a field has more than 65,535 bytes.
+    /// Panics if a field exceeds 65,535 bytes.
     pub fn put(self, out: &mut Vec<u8>) {
         let Self::Set {
             table,
@@ -95,7 +97,7 @@ impl<'a> AccessEdit<'a> {
     }
 }
 
-/// The batch with these encoded edits. It has no place in the log yet.
+/// Builds a control batch of encoded access control edits, with no offset assigned yet.
 #[doc(hidden)]
 #[must_use]
 pub fn access_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
@@ -103,15 +105,15 @@ pub fn access_batch(edits: &[u8], time_ms: i64) -> Vec<u8> {
     control_batch((Offset(0), Epoch(0)), time_ms, ACCESS, &value)
 }
 
-/// The encoded edits, if `batch` is one of [`access_batch`].
+/// Returns the encoded edits if `batch` was built by [`access_batch`].
 #[doc(hidden)]
 #[must_use]
 pub fn access_edits_in(batch: &[u8]) -> Option<&[u8]> {
     first_value(batch, ACCESS)?.strip_prefix(&[0, 0])
 }
 
-/// Batches of the log for a reader that must not see users and rules: a filler takes the offset of
-/// each such record. A control batch that is cut off at the end is left out.
+/// Redacts users and ACL rules by replacing their batches with no-op batches at the same offsets.
+/// If the input ends with an incomplete control batch, that batch is dropped.
 #[doc(hidden)]
 #[must_use]
 pub fn without_access(batches: Bytes) -> Bytes {

@@ -23,84 +23,83 @@ use quorate_raft::{BatchMeta, Epoch, ErrorCode, Offset};
 use std::fmt;
 use std::ops::Range;
 
-/// Bytes of a batch before its records; no batch is shorter.
+/// The size of a batch header, and so the minimum size of a batch.
 pub const BATCH_HEADER_BYTES: usize = 61;
 
 /// Largest batch that a producer may send, in bytes (Kafka's raft limit,
 /// `KafkaRaftClient.MAX_BATCH_SIZE_BYTES`).
 pub const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Largest batch that the log holds. Above [`BATCH_BYTES_MAX`], since a Kafka leader counts only
-/// the records against its limit, not the header.
+/// The maximum size of a batch in the log. It exceeds [`BATCH_BYTES_MAX`] because a Kafka leader
+/// does not count the batch header against its limit.
 pub const BATCH_BYTES_LIMIT: usize = BATCH_BYTES_MAX + 64 * 1024;
 
-/// Base offset and length: what stands before the bytes that the length counts.
+/// The size of the base offset and length fields, which the batch length excludes.
 const LOG_OVERHEAD_BYTES: usize = 12;
 const EPOCH_AT: usize = 12;
 const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
 const CRC_COVERS_FROM: usize = 21;
 const MAGIC: i8 = 2;
-/// The field of a [`BatchError::Field`] that has an error code of its own.
+/// The field name in a [`BatchError::Field`] that maps to `INVALID_TIMESTAMP`.
 pub(super) const TIMESTAMP_TYPE: &str = "timestamp type";
 
-/// What is wrong with a batch. For a producer's batch, [`BatchError::error_code`] is the response.
+/// A batch validation error. [`BatchError::error_code`] maps it to a Kafka error code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    /// Fewer bytes than a batch needs, or than it says it has.
+    /// The input ends before the batch does.
     #[error("the batch is truncated: it needs {needed} bytes, but has {found}")]
     Cut {
-        /// Bytes the batch needs, as far as known.
+        /// The batch's size in bytes, or the header size if the length field is incomplete.
         needed: usize,
-        /// Bytes that are there.
+        /// The number of bytes available.
         found: usize,
     },
-    /// The length field is not that of a batch.
+    /// The length field is negative or too small for a batch.
     #[error("the batch has the invalid length {0}")]
     Length(i64),
-    /// Larger than allowed.
+    /// The batch exceeds the size limit.
     #[error("the batch has {bytes} bytes, but the limit is {limit}")]
     TooLarge {
         /// Whole size of the batch.
         bytes: usize,
-        /// The most that is taken.
+        /// The maximum allowed size in bytes.
         limit: usize,
     },
-    /// Not a batch of magic 2.
+    /// The magic byte (the batch format version) is not 2.
     #[error("the batch has magic {0} instead of 2")]
     Magic(i8),
-    /// The checksum differs.
+    /// The batch fails its CRC check.
     #[error("the batch has CRC {found:#010x}, but its header says {expected:#010x}")]
     Crc {
-        /// What the header says.
+        /// The CRC stored in the header.
         expected: u32,
-        /// What the bytes have.
+        /// The CRC computed from the data.
         found: u32,
     },
-    /// A field of the header has a value that it must not have.
+    /// A header field has an invalid value.
     #[error("the batch has the invalid {field} {value}")]
     Field {
-        /// Which.
+        /// The name of the field.
         field: &'static str,
-        /// Its value.
+        /// The invalid value.
         value: i64,
     },
     /// More than one batch where there must be exactly one.
     #[error("{0} unexpected bytes follow the batch")]
     TrailingBytes(usize),
-    /// A record inside is malformed.
+    /// A record in the batch is malformed.
     #[error("record {index} of the batch is invalid: {fault}")]
     Record {
-        /// Which, from 0.
+        /// The zero-based index of the record in its batch.
         index: i32,
-        /// What is wrong with it.
+        /// Why the record is invalid.
         fault: &'static str,
     },
-    /// The records are compressed in a way that Kafka has no number for.
+    /// The compression codec ID is not defined by Kafka.
     #[error("the batch has the unknown compression codec {0}")]
     UnknownCodec(u8),
-    /// The compressed bytes are not one whole stream of their codec, or one that not every client
-    /// can read.
+    /// The compressed data is not a single valid stream that all Kafka clients can read.
     #[error("the compressed records are not a valid {0} stream")]
     Compression(Codec),
     /// Decompressed, the records are larger than allowed.
@@ -112,9 +111,8 @@ pub enum BatchError {
 }
 
 impl BatchError {
-    /// What a producer is told: CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, INVALID_TIMESTAMP,
-    /// UNSUPPORTED_COMPRESSION_TYPE or INVALID_RECORD. After MESSAGE_TOO_LARGE some clients send
-    /// the records again in smaller batches.
+    /// Returns the Kafka error code for the Produce response. After `MESSAGE_TOO_LARGE`, some
+    /// clients retry with smaller batches.
     #[must_use]
     pub fn error_code(&self) -> ErrorCode {
         match self {
@@ -138,17 +136,17 @@ impl BatchError {
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Codec {
-    /// Not at all.
+    /// No compression.
     None,
-    /// 1
+    /// gzip (codec ID 1).
     Gzip,
-    /// 2
+    /// Snappy (codec ID 2).
     Snappy,
-    /// 3
+    /// LZ4 (codec ID 3).
     Lz4,
-    /// 4
+    /// Zstandard (codec ID 4).
     Zstd,
-    /// A number that Kafka has not given out: 5 to 7.
+    /// A codec ID that Kafka has not assigned (5 to 7).
     Unknown(u8),
 }
 
@@ -168,38 +166,39 @@ impl fmt::Display for Codec {
 /// The header of a batch whose fields are in range. The CRC is not checked yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// Offset of the first record. Not negative; base + last offset delta + 1 does not overflow.
+    /// The offset of the first record. It is non-negative, and small enough that computing the
+    /// batch's end offset cannot overflow.
     pub base_offset: Offset,
     /// Whole size of the batch in bytes, at least [`BATCH_HEADER_BYTES`].
     pub size: usize,
-    /// Partition leader epoch; in a producer's batch anything.
+    /// The partition leader epoch, which is arbitrary until the leader assigns it.
     pub epoch: Epoch,
-    /// CRC-32C as the header has it.
+    /// The CRC-32C stored in the header.
     pub crc: u32,
     /// The attribute bits.
     pub attributes: i16,
-    /// Offset of the last record less the base offset; not negative.
+    /// The offset of the last record minus the base offset. Never negative.
     pub last_offset_delta: i32,
     /// Timestamp that the records' deltas are relative to, in ms.
     pub base_timestamp: i64,
     /// Largest timestamp of the batch, in ms.
     pub max_timestamp: i64,
-    /// Of an idempotent producer, else -1.
+    /// The producer ID, or -1 if there is none.
     pub producer_id: i64,
-    /// Of an idempotent producer, else -1.
+    /// The producer epoch, or -1 if the producer is not idempotent.
     pub producer_epoch: i16,
     /// Sequence number of the first record of an idempotent producer, else -1.
     pub base_sequence: i32,
-    /// How many records, as the header has it: not checked against the records.
+    /// The record count declared in the header, not yet verified.
     pub count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header at the front of `bytes`, of which the rest of the batch need not be there.
+    /// Parses the header at the start of `bytes`. The rest of the batch may be absent.
     ///
     /// # Errors
-    /// `Cut` if fewer than 61 bytes are there, `Length`, `TooLarge` (above [`BATCH_BYTES_LIMIT`]),
-    /// `Magic`, or `Field` for a value out of range.
+    /// Returns `Cut` for fewer than 61 bytes, `TooLarge` above [`BATCH_BYTES_LIMIT`], and `Length`,
+    /// `Magic` or `Field` for an invalid value.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let size = batch_size(bytes)?;
         if let Some(&magic) = bytes.get(MAGIC_AT)
@@ -257,21 +256,21 @@ impl BatchHeader {
         Ok(())
     }
 
-    /// Reads the header and checks that the whole batch is there and its CRC holds.
+    /// Parses the header, and verifies that the batch is complete and has a valid CRC.
     ///
     /// # Errors
-    /// As [`BatchHeader::parse`], `Cut` if the batch is not all there, `Crc` if it was changed.
+    /// See [`BatchHeader::parse`] and [`BatchHeader::check_whole`].
     pub fn parse_whole(bytes: &[u8]) -> Result<Self, BatchError> {
         let header = Self::parse(bytes)?;
         header.check_whole(bytes)?;
         Ok(header)
     }
 
-    /// Checks the batch that this is the header of, and that `bytes` begin with.
+    /// Validates the batch at the start of `bytes` against this header.
     ///
     /// # Errors
-    /// `Cut` if the batch is not all there, `Crc` if it was changed. `UnknownCodec`, or `Field` for
-    /// the count of records, if its checksum is right and nobody can read it all the same.
+    /// Returns `Cut` if it is incomplete, `Crc` if it is corrupt, and `UnknownCodec` or `Field` for
+    /// an invalid codec or record count.
     pub fn check_whole(&self, bytes: &[u8]) -> Result<(), BatchError> {
         let Some(batch) = bytes.get(..self.size) else {
             return Err(BatchError::Cut {
@@ -289,7 +288,8 @@ impl BatchHeader {
         self.check_readable()
     }
 
-    /// Not before the checksum: what a bit flip changes is damage, whatever it says then.
+    /// Checks the codec and record count. This runs after the CRC check, so that bit flips are
+    /// reported as corruption.
     fn check_readable(&self) -> Result<(), BatchError> {
         if let Codec::Unknown(id) = self.codec() {
             return Err(BatchError::UnknownCodec(id));
@@ -305,39 +305,39 @@ impl BatchHeader {
         Ok(())
     }
 
-    /// Offset of the last record.
+    /// Returns the offset of the last record.
     #[must_use]
     pub fn last_offset(&self) -> Offset {
         Offset(self.base_offset.0 + i64::from(self.last_offset_delta))
     }
 
-    /// Offset after the last record (exclusive end).
+    /// Returns the offset after the last record (exclusive end).
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         Offset(self.last_offset().0 + 1)
     }
 
-    /// Whether record number `index` of the batch may have this offset less the base offset. In a
-    /// compacted log some records of a batch may be gone.
+    /// Returns whether `offset_delta` is possible for record `index`, allowing for records removed
+    /// by compaction.
     pub(super) fn may_have(&self, index: i32, offset_delta: i64) -> bool {
         let gone = i64::from(self.last_offset_delta) + 1 - i64::from(self.count);
         let index = i64::from(index);
         (index..=index + gone).contains(&offset_delta)
     }
 
-    /// Whether the records are the log's own, not a producer's.
+    /// Returns whether this is a control batch.
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & 0x20 != 0
     }
 
-    /// Whether the batch belongs to a transaction.
+    /// Returns whether the batch belongs to a transaction.
     #[must_use]
     pub fn is_transactional(&self) -> bool {
         self.attributes & 0x10 != 0
     }
 
-    /// How the records are compressed.
+    /// Returns the compression codec.
     #[must_use]
     pub fn codec(&self) -> Codec {
         match self.attributes & 0x07 {
@@ -350,7 +350,7 @@ impl BatchHeader {
         }
     }
 
-    /// What the protocol needs to know of the batch.
+    /// Returns the offsets and epoch that the Raft core needs.
     #[must_use]
     pub fn meta(&self) -> BatchMeta {
         BatchMeta {
@@ -361,7 +361,8 @@ impl BatchHeader {
     }
 }
 
-/// The first batch of a snapshot has all users and rules, so it may be larger than those of a log.
+/// Returns whether an oversized batch could be a snapshot header, which may be larger because it
+/// holds all users and ACL rules.
 #[cold]
 fn may_begin_snapshot(bytes: &[u8], size: usize) -> bool {
     const BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -369,7 +370,7 @@ fn may_begin_snapshot(bytes: &[u8], size: usize) -> bool {
     size <= BYTES_MAX && header.is_some_and(|it| it.is_control() && it.base_offset == Offset(0))
 }
 
-/// Whole size of the batch at the front of `bytes`, from its length field.
+/// Returns the whole size of the batch at the front of `bytes`, from its length field.
 fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
     if bytes.len() < LOG_OVERHEAD_BYTES {
         return Err(BatchError::Cut {
@@ -391,20 +392,20 @@ fn batch_size(bytes: &[u8]) -> Result<usize, BatchError> {
     Ok(size)
 }
 
-/// `N` bytes of `bytes` from `at` on.
+/// Copies `N` bytes starting at `at`.
 ///
 /// # Panics
-/// If they are not there: the caller has checked the length.
+/// Panics if the range is out of bounds.
 pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&bytes[at..at + N]);
     out
 }
 
-/// Gives a batch its place in the log. Both fields lie outside the CRC, so nothing else changes.
+/// Sets a batch's base offset and leader epoch. The CRC covers neither, so it stays valid.
 ///
 /// # Panics
-/// If `batch` is shorter than a header: it was checked before it gets a place.
+/// Panics if `batch` is shorter than a header.
 pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: Epoch) {
     assert!(
         batch.len() >= BATCH_HEADER_BYTES,
@@ -415,15 +416,15 @@ pub fn stamp(batch: &mut [u8], base_offset: Offset, epoch: Epoch) {
     batch[EPOCH_AT..EPOCH_AT + 4].copy_from_slice(&epoch.0.to_be_bytes());
 }
 
-/// Walks over the whole batches of a run of bytes, each checked by its CRC.
+/// Iterates over the batches in `bytes`, checking each CRC.
 ///
-/// A last batch that is cut off is not there at all, as in Kafka's Fetch responses. After an error
-/// nothing more comes.
+/// A truncated last batch is ignored, as in Kafka's Fetch responses. Iteration stops after an
+/// error.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { bytes, at: 0 }
 }
 
-/// See [`batches`].
+/// The iterator returned by [`batches`].
 #[derive(Clone, Debug)]
 pub struct Batches<'a> {
     bytes: &'a [u8],

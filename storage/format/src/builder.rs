@@ -1,28 +1,28 @@
-//! Builds batches, uncompressed, in Kafka's layout. Decides neither offset nor epoch: `stamp` does.
+//! Builds uncompressed Kafka record batches.
 
 use crate::batch::{BATCH_HEADER_BYTES, stamp};
 use crate::crc::crc32c;
 use crate::varint::{put_signed, put_unsigned, signed_bytes};
 use quorate_raft::{Epoch, Offset};
 
-/// A record header: a key and perhaps a value.
+/// A record header: a key and an optional value.
 pub type Header<'a> = (&'a str, Option<&'a [u8]>);
 
 /// A record to be put into a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NewRecord<'a> {
-    /// In ms.
+    /// The record's timestamp in milliseconds.
     pub timestamp: i64,
-    /// Its key, if any.
+    /// The record's key, if any.
     pub key: Option<&'a [u8]>,
-    /// Its value, if any.
+    /// The record's value, if any.
     pub value: Option<&'a [u8]>,
-    /// Its headers, in order.
+    /// The record's headers, in order.
     pub headers: &'a [Header<'a>],
 }
 
 impl<'a> NewRecord<'a> {
-    /// A record with a value and nothing else.
+    /// Creates a record with no key or headers.
     #[must_use]
     pub fn value(timestamp: i64, value: &'a [u8]) -> Self {
         Self {
@@ -43,12 +43,12 @@ pub struct BatchBuilder {
     max_timestamp: i64,
     producer: (i64, i16, i32),
     count: i32,
-    /// The header's place, then the records.
+    /// Space for the header, followed by the encoded records.
     bytes: Vec<u8>,
 }
 
 impl BatchBuilder {
-    /// A batch of records at `base_offset` in `epoch`.
+    /// Starts a data batch at `base_offset` in `epoch`.
     #[must_use]
     pub fn new(base_offset: Offset, epoch: Epoch) -> Self {
         Self {
@@ -63,13 +63,13 @@ impl BatchBuilder {
         }
     }
 
-    /// A batch as a producer sends it: base offset 0, no epoch.
+    /// Starts a batch as a producer sends it, with base offset 0 and no epoch.
     #[must_use]
     pub fn produced() -> Self {
         Self::new(Offset(0), Epoch(-1))
     }
 
-    /// A batch of control records at `base_offset` in `epoch`.
+    /// Starts a control batch at `base_offset` in `epoch`.
     #[must_use]
     pub fn control(base_offset: Offset, epoch: Epoch) -> Self {
         Self {
@@ -78,7 +78,7 @@ impl BatchBuilder {
         }
     }
 
-    /// Makes it an idempotent producer's batch.
+    /// Sets the ID, epoch and base sequence of an idempotent producer.
     #[must_use]
     pub fn idempotent(mut self, id: i64, epoch: i16, base_sequence: i32) -> Self {
         self.producer = (id, epoch, base_sequence);
@@ -88,7 +88,7 @@ impl BatchBuilder {
     /// Adds a record. The first one's timestamp is the batch's base timestamp.
     ///
     /// # Panics
-    /// If the batch has 2^31 - 1 records, or a length exceeds 2^31 - 1.
+    /// Panics if the batch has 2^31 - 1 records, or a length exceeds 2^31 - 1.
     pub fn push(&mut self, record: NewRecord<'_>) {
         if self.count == 0 {
             self.base_timestamp = record.timestamp;
@@ -125,22 +125,22 @@ impl BatchBuilder {
         self.count = self.count.checked_add(1).expect("records of one batch");
     }
 
-    /// Records so far.
+    /// Returns the number of records added.
     #[must_use]
     pub fn count(&self) -> i32 {
         self.count
     }
 
-    /// Bytes so far, the header included.
+    /// Returns the current size in bytes, including the header.
     #[must_use]
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The finished batch.
+    /// Returns the finished batch.
     ///
     /// # Panics
-    /// If it has no record, or is longer than 2 GiB.
+    /// Panics if it has no record, or is longer than 2 GiB.
     #[must_use]
     pub fn build(self) -> Vec<u8> {
         assert!(self.count > 0, "a batch without records");
@@ -164,7 +164,7 @@ impl BatchBuilder {
     }
 }
 
-/// Place for the header, and room for some small records.
+/// Returns a buffer with a zeroed header and capacity for a few small records.
 fn with_header() -> Vec<u8> {
     let mut bytes = Vec::with_capacity(4 * BATCH_HEADER_BYTES);
     bytes.resize(BATCH_HEADER_BYTES, 0);
@@ -196,7 +196,7 @@ mod tests {
     use crate::batch::tests::GOLDEN_LOG;
     use crate::{BatchHeader, records};
 
-    /// Conformance 277.
+    /// Conformance 277. The builder produces the same bytes for a data batch as Kafka does.
     #[test]
     fn a_built_data_batch_is_kafkas_byte_for_byte() {
         let golden = BatchHeader::parse_whole(&GOLDEN_LOG[91..]).unwrap();

@@ -1,5 +1,4 @@
-//! Compresses records anew after some of a batch were removed, in the codec that they had. Whoever
-//! could read the batch before can read it then.
+//! Recompresses a compacted batch with its original codec, so that the same clients can read it.
 
 use crate::batch::Codec;
 use flate2::Compression;
@@ -7,16 +6,16 @@ use flate2::write::GzEncoder;
 use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 use std::io::{self, Write};
 
-/// Bytes of a snappy block before compression, as snappy-java has them.
+/// The uncompressed size of a Snappy block, chosen to match snappy-java.
 const SNAPPY_BLOCK_BYTES: usize = 32 * 1024;
 
-/// What snappy-java writes before its blocks, with its two version numbers.
+/// The snappy-java stream header: a magic string and two version numbers.
 const SNAPPY_HEADER: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
-/// `records` as one stream of `codec`.
+/// Compresses `records` into one stream.
 ///
 /// # Errors
-/// What the library says; `Unsupported` for a codec that Kafka has not given out.
+/// Returns the codec's error, or `Unsupported` for an unknown codec.
 pub(crate) fn compress(codec: Codec, records: &[u8]) -> io::Result<Vec<u8>> {
     match codec {
         Codec::None => Ok(records.to_vec()),

@@ -1,15 +1,13 @@
-//! Compressed record batches: checks that they hold the records they say, without ever holding
-//! these at once.
+//! Streaming validation and decompression of record batches.
 //!
-//! What is taken is what Kafka's own clients can read, exactly one stream and nothing behind it:
+//! A batch must contain exactly one stream, in a form that Kafka's clients can read:
 //! - gzip (RFC 1952), one member.
-//! - snappy: blocks in the framing of snappy-java, or one bare block.
+//! - Snappy, in snappy-java's framing or as one raw block.
 //! - LZ4 frames with independent blocks and no dictionary (Kafka: `Lz4BlockInputStream`).
 //! - Zstandard (RFC 8878), one frame, with a window of at most 128 MiB.
 //!
-//! Decompressed bytes are bounded, and so is the memory, whatever the data claims: one buffer, and
-//! what a decompressor keeps. Only a snappy block is decompressed whole, since nothing else can be
-//! done with it; it is refused first if it claims more than its bytes can make.
+//! Output size and memory are bounded regardless of what the input claims. Snappy blocks cannot be
+//! streamed, so their declared size is checked against the maximum compression ratio first.
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec};
 use crate::record::{Records, records};
@@ -20,35 +18,35 @@ use std::fmt;
 use std::io::{self, BufRead, Read};
 use zstd::stream::raw::{DParameter, Decoder as ZstdDecoder, InBuffer, Operation, OutBuffer};
 
-/// Decompressed bytes that are looked at in one go.
+/// The size of the streaming decompression buffer.
 const BUFFER_BYTES: usize = 64 * 1024;
 
-/// The most that `produce.decompressed.max.bytes` can be.
+/// The largest allowed value of the `produce.decompressed.max.bytes` setting.
 const RECORDS_BYTES_MAX: u64 = 1 << 30;
 
-/// Larger buffers are given back after use.
+/// The largest buffer that is kept for reuse.
 const KEPT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Greatest window of a Zstandard frame, as a power of two (Kafka's reader: zstd-jni's default).
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 
-/// What snappy-java writes before its blocks; two version numbers follow.
+/// The magic string at the start of a snappy-java stream.
 const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
 
-/// A snappy element of three bytes makes 64 at most.
+/// Snappy's maximum expansion ratio: a 3-byte element yields at most 64 bytes.
 const SNAPPY_RATIO_MAX: usize = 22;
 
 const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
-/// Where decompressed records are put, if anywhere.
+/// An optional destination for decompressed records.
 type Keep<'a> = Option<&'a mut Vec<u8>>;
 
-/// Checks compressed batches, one after the other, in the same memory.
+/// A batch decompressor and validator that reuses its buffers.
 #[derive(Default)]
 pub struct Decompressor {
     buffer: Vec<u8>,
-    /// The records of the last batch that were asked for.
+    /// The most recently decompressed records.
     records: Vec<u8>,
     zstd: Option<ZstdDecoder<'static>>,
 }
@@ -60,33 +58,33 @@ impl fmt::Debug for Decompressor {
 }
 
 impl Decompressor {
-    /// One that has no memory yet.
+    /// Creates a decompressor without allocating.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Checks the records of a whole batch, of which all else is checked, and which may be
-    /// `bytes_max` bytes. How many they are.
+    /// Validates the records of a batch whose header and CRC are already checked. Returns their
+    /// decompressed size in bytes.
     ///
     /// # Errors
-    /// `Record` for a malformed record, `Compression` for a stream that is none or not only one,
-    /// `Decompressed` if there is more than is allowed.
+    /// Returns `Record` for a malformed record, `Compression` for an invalid stream, and
+    /// `Decompressed` if the size exceeds `bytes_max`.
     pub fn check(&mut self, batch: &[u8], bytes_max: u64) -> Result<u64, BatchError> {
         Ok(self.inspect(batch, bytes_max)?.bytes)
     }
 
-    /// As [`Self::check`], with all that it finds.
+    /// Validates like [`Self::check`], and also reports whether any record has a conditional-append
+    /// header (`quorate.if.*`).
     #[doc(hidden)]
     pub fn inspect(&mut self, batch: &[u8], bytes_max: u64) -> Result<CheckedRecords, BatchError> {
         self.look_at(batch, bytes_max, None)
     }
 
-    /// Walks over the records of one whole batch, whose CRC is taken as checked, compressed or not.
-    /// The memory of compressed ones is kept for the next batch.
+    /// Iterates over a batch's records, decompressing them if needed. The CRC is not checked.
     ///
     /// # Errors
-    /// As [`records`], and as [`Self::check`] with the most that a node may be set to take.
+    /// See [`records`] and [`Self::check`]. The decompressed size is limited to 1 GiB.
     pub fn records<'a>(&'a mut self, batch: &'a [u8]) -> Result<Records<'a>, BatchError> {
         let header = BatchHeader::parse(batch)?;
         if header.codec() == Codec::None {
@@ -95,7 +93,7 @@ impl Decompressor {
         Ok(Records::new(header, self.plain(&header, batch, u64::MAX)?))
     }
 
-    /// The bytes of the records of a whole batch. At most `bytes_max` are decompressed.
+    /// Returns a batch's uncompressed record bytes, decompressing at most `bytes_max`.
     #[doc(hidden)]
     pub fn plain<'a>(
         &'a mut self,
@@ -114,17 +112,17 @@ impl Decompressor {
         Ok(&self.records)
     }
 
-    /// Gives back the memory for the records of the last batch, if it was large.
+    /// Releases excess memory after a large batch.
     #[doc(hidden)]
     pub fn shrink(&mut self) {
         self.records.clear();
         self.records.shrink_to(KEPT_BYTES_MAX);
     }
 
-    /// As [`Self::check`], and puts the decompressed records behind what is in `into`.
+    /// Validates a batch and appends its decompressed records to `into`.
     ///
     /// # Errors
-    /// As [`Self::check`]; some of the records may be in `into` then.
+    /// See [`Self::check`]. `into` may then hold partial output.
     pub(crate) fn decompress(
         &mut self,
         batch: &[u8],
@@ -154,7 +152,7 @@ impl Decompressor {
         })
     }
 
-    /// Gives memory back that a large batch took.
+    /// Frees the buffer and the Zstandard decoder if a large batch has made them grow.
     fn give_back(&mut self, decompressed_bytes: u64) {
         if self.buffer.len() > KEPT_BYTES_MAX {
             self.buffer = Vec::new();
@@ -242,7 +240,7 @@ impl Decompressor {
     }
 }
 
-/// Checks the records that come from `source`, and keeps them if that is wanted.
+/// Validates the records read from `source`. If `keep` is a buffer, also appends them to it.
 fn check_or_keep(
     source: &mut impl BufRead,
     header: &BatchHeader,
@@ -270,7 +268,7 @@ fn nothing_follows(rest: &[u8]) -> Result<(), RecordsFault> {
     }
 }
 
-/// A reader with a buffer that is lent to it.
+/// A buffered reader that borrows its buffer.
 struct Buffered<'a, R> {
     reader: R,
     buffer: &'a mut [u8],
@@ -316,12 +314,12 @@ impl<R: Read> BufRead for Buffered<'_, R> {
 /// Snappy blocks, decompressed one at a time.
 struct Snappy<'a> {
     blocks: &'a [u8],
-    /// Each block has its size before it.
+    /// Whether each block has a length prefix.
     is_framed: bool,
     block: &'a mut Vec<u8>,
     at: usize,
     end: usize,
-    /// Bytes that may still come.
+    /// The remaining budget of decompressed bytes.
     left: u64,
 }
 
@@ -403,8 +401,8 @@ fn lz4(
     Ok(checked)
 }
 
-/// Bytes that tell whether more of them were wanted: an LZ4 frame without an end mark is cut off,
-/// and its decoder does not say so.
+/// A reader that notes any attempt to read past its end. This detects a truncated LZ4 frame, which
+/// the LZ4 decoder does not report.
 struct Input<'a> {
     bytes: &'a [u8],
     is_short: bool,
@@ -426,7 +424,7 @@ fn zstd_decoder() -> io::Result<ZstdDecoder<'static>> {
 /// One Zstandard frame.
 struct ZstdFrame<'a> {
     decoder: &'a mut ZstdDecoder<'static>,
-    /// What is not decompressed yet.
+    /// The remaining compressed input.
     bytes: &'a [u8],
     is_over: bool,
 }

@@ -13,12 +13,12 @@ use quorate_raft::{Epoch, Offset};
 
 const CONDITION_SETTINGS: i16 = 10_002;
 
-/// The value of the setting `conditions`.
+/// The level of support for conditional appends, as chosen by the `conditions` setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
 pub enum Conditions {
     Off,
-    /// Only those that need no index of the keys.
+    /// Only conditions that need no key index are supported.
     End,
     On,
 }
@@ -29,12 +29,12 @@ const VALUES: [(Conditions, &str); 3] = [
     (Conditions::On, "on"),
 ];
 
-/// The settings of a log for conditions and reads by key.
+/// A log's settings for conditional appends and reads by key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct ConditionSettings {
     pub conditions: Conditions,
-    /// A batch must not raise the number of live keys above this.
+    /// The maximum number of live (not deleted) keys in the log.
     pub keys_max: i64,
 }
 
@@ -50,7 +50,7 @@ impl Default for ConditionSettings {
 impl ConditionSettings {
     pub const NAMES: [&str; 2] = ["conditions", "conditions.keys.max"];
 
-    /// As [`CleanupPolicy::set`](crate::CleanupPolicy::set).
+    /// Changes one setting, like [`CleanupPolicy::set`](crate::CleanupPolicy::set).
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
         let (value, [conditions, keys_max]) = (value.map(str::trim), Self::NAMES);
         if name.trim() == conditions {
@@ -74,7 +74,7 @@ impl ConditionSettings {
         Ok(())
     }
 
-    /// The settings and their values.
+    /// Returns the settings and their values.
     #[must_use]
     pub fn settings(&self) -> [(&'static str, String); 2] {
         let [conditions, keys_max] = Self::NAMES;
@@ -84,7 +84,7 @@ impl ConditionSettings {
         ]
     }
 
-    /// The batch that sets them. It has no place in the log yet.
+    /// Builds the control batch for these settings, with no offset assigned yet.
     #[must_use]
     pub fn batch(&self, time_ms: i64) -> Vec<u8> {
         let mut value = vec![0, 0];
@@ -92,7 +92,7 @@ impl ConditionSettings {
         control_batch((Offset(0), Epoch(0)), time_ms, CONDITION_SETTINGS, &value)
     }
 
-    /// The settings, if `batch` is one of [`Self::batch`].
+    /// Decodes a batch built by [`Self::batch`]. Returns `None` for any other batch.
     #[must_use]
     pub fn in_batch(batch: &[u8]) -> Option<Self> {
         Self::take(&mut first_value(batch, CONDITION_SETTINGS)?.strip_prefix(&[0, 0])?)

@@ -6,10 +6,11 @@
 use quorate_raft::Offset;
 use std::{fmt, str};
 
-/// The start of all such names. Other capitals count too, so that they get a refusal.
+/// The name prefix of record headers that make an append conditional. Matching ignores case, so
+/// that a header with the wrong case is rejected instead of silently ignored.
 pub(crate) const CONDITION_PREFIX: &[u8; 11] = b"quorate.if.";
 
-/// The names of the headers. The log stores a place in this list.
+/// The condition header names. The log stores indexes into this list, so its order is fixed.
 pub(crate) const NAMES: [&str; 5] = [OFFSET, ABSENT, OTHER, END, PART];
 const OFFSET: &str = "quorate.if.offset";
 const ABSENT: &str = "quorate.if.absent";
@@ -17,11 +18,11 @@ const OTHER: &str = "quorate.if.other";
 const END: &str = "quorate.if.end";
 const PART: &str = "quorate.if.part";
 
-/// A longer name is no misspelling of ours.
+/// The longest header name that is checked for being a misspelt condition.
 pub(crate) const MISSPELT_BYTES_MAX: usize = 32;
 
-/// Whether the writer of a header with this name most likely means a condition, although it does
-/// not begin with `quorate.if.`. Capitals, signs, a leading `x` and one wrong letter do not count.
+/// Returns whether a header name without the `quorate.if.` prefix looks like a misspelt condition.
+/// The match ignores case, punctuation, a leading `x` and one typo.
 #[doc(hidden)]
 #[must_use]
 #[inline]
@@ -52,7 +53,7 @@ fn resembles_condition(name: &[u8]) -> bool {
     })
 }
 
-/// Whether at most one letter is wrong, missing, added, or swapped with the next.
+/// Returns whether at most one letter is wrong, missing, added, or swapped with the next.
 fn differs_once(one: &[u8], other: &[u8]) -> bool {
     let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     match (&one[same..], &other[same..]) {
@@ -64,29 +65,30 @@ fn differs_once(one: &[u8], other: &[u8]) -> bool {
     }
 }
 
-/// A fact that must hold for a record to be stored. `K` stands for a key.
+/// A precondition for appending a record. `K` is the key type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Condition<K> {
-    /// The newest record of this key is at this offset, and has a value.
+    /// Requires that the latest record with the same key is at this offset and is not a tombstone.
     Offset(Offset),
-    /// This key has no record, or its newest one is a tombstone.
+    /// Requires that the record's key does not exist: it was never written, or was deleted.
     Absent,
-    /// The newest record of another key is at this offset, and has a value.
+    /// Requires that the latest record of the given key is at the given offset and is not a
+    /// tombstone.
     Other(K, Offset),
     /// The log has reached this offset, and has no data record at or after it.
     End(Offset),
-    /// The batch has all of so many parts, in order. The first part has number 1.
+    /// The batch contains all `count` parts of a multi-record write, in order.
     Part {
-        /// The number of this record.
+        /// This record's part number, starting at 1.
         number: u32,
-        /// The number of the last part.
+        /// The total number of parts.
         count: u32,
     },
 }
 
 impl<K> Condition<K> {
-    /// The name of its header.
+    /// Returns the name of the record header that encodes this condition.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -98,7 +100,7 @@ impl<K> Condition<K> {
         }
     }
 
-    /// The value of its header.
+    /// Returns the value of the record header that encodes this condition.
     #[must_use]
     pub fn value(&self) -> Vec<u8>
     where
@@ -114,7 +116,8 @@ impl<K> Condition<K> {
         }
     }
 
-    /// Reads a header. `None` if it is no condition, and an error if it is a malformed one.
+    /// Parses a record header as a condition. Returns `None` if its name lacks the `quorate.if.`
+    /// prefix, and an error if the condition is malformed.
     #[doc(hidden)]
     pub fn parse<'a>(
         name: &[u8],
@@ -164,16 +167,17 @@ fn decimal<T: str::FromStr>(text: &[u8]) -> Option<T> {
     str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// The first condition of a batch that does not hold. Its text is the message of the refusal.
+/// The first condition in a batch that failed. Its `Display` output is the error message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FailedCondition {
-    /// The place of the record in its batch, from 0 on.
+    /// The zero-based index of the record in its batch.
     pub record: u32,
     /// The name of the header.
     pub name: &'static str,
-    /// The offset of the key's newest record, or the end of the data, without the refused batch.
-    /// `None` if the key is absent, and for a part.
+    /// The offset found when the condition was evaluated: that of the key's latest record, or for
+    /// [`Condition::End`] the end of the log's data records. `None` if the key is absent or a
+    /// [`Condition::Part`] failed.
     pub actual: Option<Offset>,
 }
 
@@ -188,7 +192,7 @@ impl FailedCondition {
         }
     }
 
-    /// Reads the message of a refusal.
+    /// Parses a failed condition from its error message.
     #[must_use]
     pub fn from_message(message: &str) -> Option<Self> {
         let (record, rest) = message.strip_prefix("record ")?.split_once(" fails ")?;

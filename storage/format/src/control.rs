@@ -22,17 +22,18 @@ const LEADER_CHANGE: i16 = 2;
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;
 
-/// The tagged fields of a leader that keeps the members of groups: one, tag 10000, without bytes.
+/// The encoded tagged fields (an empty tag 10000) of a LeaderChange record that preserves consumer
+/// group membership.
 const KEEPS_MEMBERS: [u8; 4] = [1, 0x90, 0x4e, 0];
 
-/// Who leads an epoch from here on. `KIP-595, LeaderChangeMessage`.
+/// The record that announces an epoch's leader (KIP-595, `LeaderChangeMessage`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderChange {
     /// The leader.
     pub leader_id: NodeId,
     /// All voters.
     pub voters: Vec<NodeId>,
-    /// Those that voted for the leader.
+    /// The voters that voted for the leader.
     pub granting_voters: Vec<NodeId>,
 }
 
@@ -48,11 +49,11 @@ pub enum ControlRecord {
     },
     /// A snapshot ends.
     SnapshotFooter,
-    /// The kraft.version from here on.
+    /// The `kraft.version` that applies from this record on.
     KRaftVersion(i16),
-    /// The voter set from here on; not decoded further.
+    /// A new voter set. Only the number of voters is decoded.
     KRaftVoters {
-        /// How many voters.
+        /// The number of voters.
         count: u64,
     },
     /// A type that this release does not know. Carried through unchanged.
@@ -62,7 +63,7 @@ pub enum ControlRecord {
 /// Why a control record could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ControlError {
-    /// The key is not version and type.
+    /// The key is too short to hold a version and a type.
     #[error("the control record has a malformed key")]
     Key,
     /// The value of a known type is cut off or too long.
@@ -70,9 +71,8 @@ pub enum ControlError {
     Value(i16),
 }
 
-/// The batch that a new leader appends first: one LeaderChange record.
-///
-/// `timestamp` in ms. The voters stand in the order given.
+/// Builds the LeaderChange batch that starts an epoch. Voters keep the given order, and `timestamp`
+/// is in milliseconds.
 #[must_use]
 pub fn leader_change_batch(
     base_offset: Offset,
@@ -83,7 +83,7 @@ pub fn leader_change_batch(
     leader_change((base_offset, epoch), timestamp, change, &[0])
 }
 
-/// The same for a leader that takes over the stored members of consumer groups.
+/// Builds a LeaderChange batch that preserves the stored consumer group membership.
 #[doc(hidden)]
 #[must_use]
 pub fn leader_change_keeping_members(
@@ -109,7 +109,8 @@ fn leader_change(
     control_batch(at, timestamp, LEADER_CHANGE, &value)
 }
 
-/// Whether a leader begins here that knows no members of groups, as one of an older release.
+/// Returns whether `batch` is a LeaderChange that clears consumer group membership, as those of
+/// older releases do.
 #[doc(hidden)]
 pub fn ends_memberships(batch: &[u8]) -> bool {
     first_value(batch, LEADER_CHANGE).is_some_and(|mut value| {
@@ -117,22 +118,22 @@ pub fn ends_memberships(batch: &[u8]) -> bool {
     })
 }
 
-/// The first batch of a snapshot, at offset 0 of epoch 0. `timestamp` in ms: of the last record
-/// that it covers.
+/// Builds a snapshot header batch at offset 0 and epoch 0. `timestamp` is that of the last covered
+/// record, in milliseconds.
 #[must_use]
 pub fn snapshot_header_batch(timestamp: i64) -> Vec<u8> {
     let value = [&[0, 0][..], &timestamp.to_be_bytes(), &[0]].concat();
     control_batch((Offset(0), Epoch(0)), timestamp, SNAPSHOT_HEADER, &value)
 }
 
-/// The last batch of a snapshot, at offset 0 of epoch 0.
+/// Returns the last batch of a snapshot, at offset 0 of epoch 0.
 #[must_use]
 pub fn snapshot_footer_batch(timestamp: i64) -> Vec<u8> {
     control_batch((Offset(0), Epoch(0)), timestamp, SNAPSHOT_FOOTER, &[0; 3])
 }
 
-/// A batch that only takes an offset, so that a snapshot can end later. It has no place in the log
-/// yet. `timestamp` in ms.
+/// Builds a no-op batch that advances the log by one offset, which allows a snapshot with a higher
+/// end offset. The batch has no offset assigned yet. `timestamp` is in milliseconds.
 #[doc(hidden)]
 #[must_use]
 pub fn filler_batch(timestamp: i64) -> Vec<u8> {
@@ -161,7 +162,7 @@ pub(super) fn control_batch(
     builder.build()
 }
 
-/// The value of the first record of a control batch, if it is of this kind.
+/// Returns the value of the first record of a control batch, if it is of this kind.
 pub(super) fn first_value(batch: &[u8], kind: i16) -> Option<&[u8]> {
     BatchHeader::parse(batch)
         .ok()
@@ -182,7 +183,7 @@ fn put_voters(out: &mut Vec<u8>, voters: &[NodeId]) {
 /// Decodes a record of a control batch.
 ///
 /// # Errors
-/// `Key` or `Value`; a type that is not known is no error.
+/// Fails if the key or value is malformed. An unknown record type is not an error.
 pub fn decode_control_record(record: &Record<'_>) -> Result<ControlRecord, ControlError> {
     let key = record.key.unwrap_or_default();
     let Some((&[_, _, high, low], _)) = key.split_first_chunk::<4>() else {
@@ -263,7 +264,7 @@ mod tests {
         }
     }
 
-    /// Conformance 106, 270.
+    /// Conformance 106, 270. The LeaderChange batch that starts an epoch matches Kafka's bytes.
     #[test]
     fn the_leader_change_batch_is_kafkas_byte_for_byte() {
         let timestamp = BatchHeader::parse(GOLDEN_LOG).unwrap().base_timestamp;
@@ -285,7 +286,7 @@ mod tests {
         assert_eq!(decode_control_record(&cut), Err(ControlError::Value(2)));
     }
 
-    /// Conformance 278.
+    /// Conformance 278. All control records in a snapshot written by Kafka can be decoded.
     #[test]
     fn the_control_records_of_kafkas_bootstrap_snapshot_are_decoded() {
         let snapshot = include_bytes!("../testdata/bootstrap-standalone-0-0.checkpoint");

@@ -1,11 +1,12 @@
 //! CRC-32C, and the arithmetic that joins the CRCs of two parts.
 
-/// The library needs no set-up up to this size. A few such pieces cost less than the set-up.
+/// The largest input that `crc_fast` handles without a setup cost. Slightly larger inputs are
+/// faster to checksum in pieces of this size.
 const PIECE_BYTES: usize = 256;
 
 static PIECE: Zeros = Zeros::new(PIECE_BYTES);
 
-/// CRC-32C (Castagnoli), as in every batch.
+/// Computes the CRC-32C (Castagnoli) of `bytes`, the checksum that record batches use.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     if bytes.len() > 3 * PIECE_BYTES {
@@ -22,7 +23,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 /// The polynomial, with its bits reversed.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// The effect of a run of zeros on each byte of the CRC's state.
+/// Lookup tables that advance a CRC over a fixed number of zero bytes.
 pub(crate) struct Zeros([[u32; 256]; 4]);
 
 impl Zeros {

@@ -7,7 +7,7 @@ use crate::{FileFormatError, malformed};
 use quorate_raft::{Epoch, EpochStart, Offset};
 use std::fmt::Write;
 
-/// The file's content for `epochs`.
+/// Encodes a `leader-epoch-checkpoint` file.
 #[must_use]
 pub fn encode_epoch_checkpoint(epochs: &[EpochStart]) -> Vec<u8> {
     let mut text = format!("0\n{}\n", epochs.len());
@@ -18,11 +18,10 @@ pub fn encode_epoch_checkpoint(epochs: &[EpochStart]) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads the file's content.
+/// Decodes a `leader-epoch-checkpoint` file.
 ///
 /// # Errors
-/// Unless it is exactly what [`encode_epoch_checkpoint`] writes: ascending and as many entries as
-/// it says.
+/// Fails if it is malformed, unordered, or has the wrong version or entry count.
 pub fn decode_epoch_checkpoint(bytes: &[u8]) -> Result<Vec<EpochStart>, FileFormatError> {
     let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is not UTF-8 text"))?;
     let mut lines = text.lines();

@@ -14,10 +14,10 @@ use quorate_raft::{Epoch, Offset};
 
 const GROUP_MEMBERS: i16 = 10_001;
 
-/// The batch that stores the members of `group`. It has no place in the log yet.
+/// Builds the control batch that stores a group's members, with no offset assigned yet.
 ///
 /// # Panics
-/// If the name has more than 65,535 bytes, or the members have 4 GiB.
+/// Panics if the name exceeds 65,535 bytes or `members` reaches 4 GiB.
 #[doc(hidden)]
 #[must_use]
 pub fn group_members_batch(group: &str, members: &[u8], time_ms: i64) -> Vec<u8> {
@@ -26,7 +26,7 @@ pub fn group_members_batch(group: &str, members: &[u8], time_ms: i64) -> Vec<u8>
     control_batch((Offset(0), Epoch(0)), time_ms, GROUP_MEMBERS, &value)
 }
 
-/// The group and its members, if `batch` is one of [`group_members_batch`].
+/// Returns the group name and members if `batch` was built by [`group_members_batch`].
 #[doc(hidden)]
 pub fn group_members_in(batch: &[u8]) -> Option<(String, &[u8])> {
     take_group_members(&mut first_value(batch, GROUP_MEMBERS)?.strip_prefix(&[0, 0])?)

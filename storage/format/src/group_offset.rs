@@ -21,18 +21,19 @@ const GROUP_OFFSET: i16 = 10_000;
 pub struct CommittedOffset {
     /// The next offset to read.
     pub offset: Offset,
-    /// The epoch of the record before it; -1 if unknown.
+    /// The leader epoch of the record before `offset`, or -1 if unknown.
     pub epoch: Epoch,
     /// The time of the commit, in ms since 1970.
     pub time_ms: i64,
-    /// The consumer's own text.
+    /// Opaque metadata supplied by the consumer.
     pub metadata: String,
 }
 
-/// The batch that commits the offset of `group`, or deletes it. It has no place in the log yet.
+/// Builds the control batch that commits a group's offset, or deletes it for `None`. No log offset
+/// is assigned yet.
 ///
 /// # Panics
-/// If a text has more than 65,535 bytes.
+/// Panics if the name or metadata exceeds 65,535 bytes.
 #[must_use]
 pub fn group_offset_batch(group: &str, offset: Option<&CommittedOffset>, time_ms: i64) -> Vec<u8> {
     let mut value = vec![0, 0];
@@ -40,7 +41,7 @@ pub fn group_offset_batch(group: &str, offset: Option<&CommittedOffset>, time_ms
     control_batch((Offset(0), Epoch(0)), time_ms, GROUP_OFFSET, &value)
 }
 
-/// The group and its offset, if `batch` is one of [`group_offset_batch`].
+/// Returns the group name and offset if `batch` was built by [`group_offset_batch`].
 #[must_use]
 pub fn group_offset_in(batch: &[u8]) -> Option<(String, Option<CommittedOffset>)> {
     take_group_offset(&mut first_value(batch, GROUP_OFFSET)?.strip_prefix(&[0, 0])?)

@@ -1,8 +1,8 @@
-//! Batches in the one form that Kafka's raft nodes can read.
+//! Converts batches to the restricted form that Kafka's Raft nodes can read.
 //!
-//! Their reader (`org.apache.kafka.raft.internals.RecordsIterator`) ends the node on a data record
-//! with a key or a header, without a value, or with another timestamp than its batch. It also takes
-//! what a decompressor gives it in one go for the whole record, so compressed batches end it too.
+//! Their reader (`org.apache.kafka.raft.internals.RecordsIterator`) crashes the node on a data
+//! record with a key, a header, no value or a timestamp delta. It also mishandles short reads from
+//! a decompressor, so batches must be uncompressed.
 
 use crate::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, Codec};
 use crate::compressed::Decompressor;
@@ -10,13 +10,12 @@ use crate::crc::crc32c;
 use crate::produced::check_produced;
 use crate::varint::take_i64;
 
-/// A producer's batch, checked as by [`check_produced`], in a form that Kafka's raft nodes can
-/// read: not compressed, and all records with the timestamp of the batch. Of compressed records
-/// `bytes_max` bytes are decompressed at most.
+/// Validates a batch with [`check_produced`] and rewrites it for Kafka's Raft nodes: uncompressed,
+/// with the batch's timestamp on every record.
 ///
 /// # Errors
-/// The first fault found: `Record` also for one with a key, with headers, or without a value;
-/// `Decompressed` if there is more than `bytes_max`, or than a batch may hold.
+/// Also returns `Record` for a record with a key, headers or no value, and `Decompressed` if the
+/// records exceed `bytes_max` or the batch size limit.
 pub fn for_kraft(
     batch: &[u8],
     bytes_max: u64,
@@ -44,7 +43,8 @@ pub fn for_kraft(
     Ok(plain)
 }
 
-/// Gives the first of `records`, which are well formed, the timestamp of its batch. The others.
+/// Zeroes the timestamp delta of the first record, which must be well formed, and returns the
+/// remaining records.
 fn settle_record(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
     let mut rest = &*records;
     let length = take(&mut rest);
@@ -65,7 +65,7 @@ fn settle_record(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
     if take(&mut &rest[value..]) > 0 {
         return Err("it has headers, which Kafka's raft nodes cannot read (records=kraft)");
     }
-    // A zero of the same length, so that nothing moves: seven bits a byte, the last without a flag.
+    // Encode zero as a padded varint of the same length, so that no bytes move.
     record[delta_at..delta_end].fill(0x80);
     record[delta_end - 1] = 0;
     Ok(others)
@@ -94,7 +94,7 @@ mod tests {
         for_kraft(batch, u64::MAX, &mut Decompressor::new())
     }
 
-    /// The same with gzip.
+    /// Returns a gzip-compressed copy of `batch`.
     fn compressed(batch: &[u8]) -> Vec<u8> {
         let mut out = batch[..BATCH_HEADER_BYTES].to_vec();
         let mut gzip = flate2::write::GzEncoder::new(&mut out, flate2::Compression::fast());

@@ -1,5 +1,11 @@
-//! Pure codecs of everything that stands in the log's directory: bytes in, values out, and back.
-//! No files, no clock. What comes from outside is a typed error, whatever its bytes are.
+//! Encoders and decoders for the contents of a log directory.
+//!
+//! The crate covers Kafka's record batches, control records and state files, and Quorate's
+//! additions to them, such as the [`Mark`] that accompanies each write group. It performs no I/O
+//! and reads no clock.
+//!
+//! Input comes from disks, clients and peers, so decoders treat it as untrusted: malformed bytes
+//! produce a typed error, never a panic.
 #![forbid(unsafe_code)]
 
 mod access;
@@ -103,13 +109,13 @@ pub use stored_states::{HAS_ACCESS, HAS_CONDITIONS, join_states, split_states};
 pub use voter_holders::{decode_voter_holders, encode_voter_holders};
 pub use voters::{LoggedVoter, LoggedVoters, VoterListener, decode_voters, voters_batch};
 
-/// What is wrong with the content of a small file.
+/// An error from decoding a state file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FileFormatError {
-    /// It does not say what it should.
+    /// The content is invalid, for the given reason.
     #[error("{0}")]
     Malformed(String),
-    /// It is of a version that this release does not know.
+    /// The file has a version that this release does not support.
     #[error("version {0}")]
     Version(i64),
 }

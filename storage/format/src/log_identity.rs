@@ -1,19 +1,20 @@
-//! The file `quorate-log`: says that the directory's segments are ours, and under which identity.
+//! The `quorate-log` file, which stores the log's identity and format version.
 //!
-//! Written once, durably, before the first mark. Every mark carries the identity, so that no
-//! client's record can pass for a mark: the identity is random and never leaves the disk. Without
-//! the file the directory was written by Kafka, and Kafka's recovery rule holds for it.
+//! The file is made durable before the first mark. Every mark carries the identity, which is random
+//! and never leaves the disk, so a client cannot forge a mark inside a record. A directory without
+//! the file was written by Kafka and is recovered by Kafka's rules.
 //!
-//! JSON, one line: `{"version":0,"log_id":"<base64url of 16 bytes>"}`. A release refuses a log
-//! version that it does not know. From version 1 on the log names the voters, unless the file has
-//! `"fixed_voters":true`: a voter stores a version before the leader makes the switch.
+//! The content is one line of JSON: `{"version":0,"log_id":"<base64url of 16 bytes>"}`. A release
+//! refuses log versions that it does not know. From version 1 on, the voter set is stored in the
+//! log unless the file has `"fixed_voters":true`. That flag exists because a voter stores a version
+//! before the leader switches to it.
 
 use crate::partition_metadata::{decode_uuid, encode_uuid};
 use crate::{FileFormatError, malformed};
 use quorate_raft::LOG_VERSION_MAX;
 use serde::{Deserialize, Serialize};
 
-/// Identity of one log on one disk.
+/// A random ID that identifies one replica's copy of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogIdentity(pub [u8; 16]);
 
@@ -25,7 +26,7 @@ struct Json {
     fixed_voters: bool,
 }
 
-/// All that the file says.
+/// The decoded content of the `quorate-log` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct LogFormat {
@@ -34,13 +35,13 @@ pub struct LogFormat {
     pub names_voters: bool,
 }
 
-/// The file's content, for a log that does not name the voters.
+/// Encodes the `quorate-log` file for a log with statically configured voters.
 #[must_use]
 pub fn encode_log_identity(identity: LogIdentity) -> Vec<u8> {
     encode(0, identity)
 }
 
-/// The file's content, for a log that names the voters.
+/// Encodes the `quorate-log` file for a log that stores its voter set.
 #[must_use]
 pub fn encode_log_identity_with_voters(identity: LogIdentity) -> Vec<u8> {
     encode(1, identity)
@@ -55,18 +56,18 @@ fn encode(version: u8, identity: LogIdentity) -> Vec<u8> {
     format.encode()
 }
 
-/// Reads the identity.
+/// Decodes the log identity from a `quorate-log` file.
 ///
 /// # Errors
-/// If it is not the one line of JSON, or the version is unknown.
+/// Fails if the content is malformed or its version is unknown.
 pub fn decode_log_identity(bytes: &[u8]) -> Result<LogIdentity, FileFormatError> {
     LogFormat::decode(bytes).map(|format| format.identity)
 }
 
-/// Whether the log names the voters, as the file says.
+/// Returns whether a `quorate-log` file declares that the log stores its voter set.
 ///
 /// # Errors
-/// As [`decode_log_identity`].
+/// See [`decode_log_identity`].
 pub fn decode_names_voters(bytes: &[u8]) -> Result<bool, FileFormatError> {
     LogFormat::decode(bytes).map(|format| format.names_voters)
 }

@@ -37,26 +37,27 @@ fn rest_of(batch: &[u8], kind: i16) -> Option<&[u8]> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct LoggedMachine {
-    /// At most 255 bytes.
+    /// The state machine's name, at most 255 bytes long.
     pub name: String,
-    /// All voters have run this version or a later one.
+    /// The state machine version that all voters are known to have reached.
     pub lowest_version: u16,
-    /// The state is the latest record of each key.
+    /// Whether the state consists of the latest record of each key.
     pub is_compacted: bool,
 }
 
 impl LoggedMachine {
-    /// The first of its bytes in a stored derived state.
+    /// The tag byte that precedes a `LoggedMachine` in the serialized form of the state derived
+    /// from the log.
     pub const MARK: u8 = 254;
 
-    /// The batch that names it. It has no place in the log yet.
+    /// Builds the control batch that declares this state machine, with no offset assigned yet.
     pub fn batch(&self, time_ms: i64) -> Vec<u8> {
         let mut rest = Vec::new();
         self.put(&mut rest);
         batch(time_ms, MACHINE, &rest)
     }
 
-    /// The state machine, if `batch` is one of [`Self::batch`].
+    /// Decodes a batch built by [`Self::batch`]. Returns `None` for any other batch.
     pub fn in_batch(batch: &[u8]) -> Option<Self> {
         Self::take(&mut rest_of(batch, MACHINE)?)
     }
@@ -79,7 +80,8 @@ impl LoggedMachine {
         })
     }
 
-    /// Names and values, as the settings of a log are shown.
+    /// Returns the name and lowest version as key-value pairs, for display among the log's
+    /// settings.
     pub fn settings(&self) -> [(&'static str, String); 2] {
         [
             (STATE_NAME, self.name.clone()),
@@ -88,38 +90,38 @@ impl LoggedMachine {
     }
 }
 
-/// The setting that only the log of a state machine has.
+/// The key of the setting that holds the state machine's name. Plain logs lack this setting.
 #[doc(hidden)]
 pub const STATE_NAME: &str = "state.name";
 
-/// The batch after which each replica saves and hashes its state.
+/// Builds the control batch that tells each replica to save and hash its state.
 #[doc(hidden)]
 pub fn state_check_batch(time_ms: i64) -> Vec<u8> {
     batch(time_ms, CHECK, &[])
 }
 
-/// Whether `batch` is one of [`state_check_batch`].
+/// Returns whether `batch` was built by [`state_check_batch`].
 #[doc(hidden)]
 pub fn is_state_check(batch: &[u8]) -> bool {
     rest_of(batch, CHECK).is_some()
 }
 
-/// The state whose pieces stand at the beginning of a snapshot.
+/// Metadata of the state machine image stored at the start of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct SavedState {
-    /// It has applied all records before this offset.
+    /// The offset up to which records have been applied (exclusive).
     pub end: Offset,
-    /// The version that has saved it.
+    /// The state machine version that saved the image.
     pub version: u16,
 }
 
-/// A batch of a snapshot that is for the state machine, and for no consumer.
+/// A snapshot batch that is meant for the state machine and hidden from consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum StateBatch<'a> {
     Piece(&'a [u8]),
-    /// The log was restored after the batches before this one, and continues at this offset.
+    /// Marks a restore from backup, after which the log continues at the given offset.
     Restore(Offset),
 }
 
@@ -141,7 +143,7 @@ impl<'a> StateBatch<'a> {
     }
 }
 
-/// A line for a dump, if `batch` is one of this file.
+/// Formats a state machine control batch for a log dump. Returns `None` for other batches.
 #[doc(hidden)]
 pub fn describe_machine_batch(batch: &[u8]) -> Option<String> {
     if let Some(LoggedMachine {

@@ -1,12 +1,24 @@
-//! The marks: what recovery needs to tell a torn group from a damaged one.
+//! Marks: per-write metadata that lets recovery distinguish a torn write from corruption.
 //!
-//! Every active segment has four mark slots in its last four blocks, cut off when it is sealed.
-//! Group n writes its mark into slot n mod 4 together with its data. Two groups may be on their
-//! way, and whatever happens to them, the marks of the two before them are there. A spare is
-//! prepared with mark 0, of no group and no segment, before it gets a name: a segment with a valid
-//! mark is active, one without is sealed and must be whole.
+//! A bad checksum at the end of a log is ambiguous. If a crash interrupted the write, the records
+//! were never acknowledged and can be truncated. If the disk corrupted them later, truncation would
+//! lose acknowledged records. So each write group (the batches that share one fsync) is accompanied
+//! by a mark, which records how much of the segment was already durable and what the group's blocks
+//! should contain. Unwritten space reads as zeros, so a torn write leaves zeros where the mark
+//! expects data. Any other mismatch is corruption. The mark shares the group's fsync.
 //!
-//! One block of 4096 bytes, big-endian:
+//! ```text
+//! | durable batches | group n-1 | group n | zeros ... | slot 0 | slot 1 | slot 2 | slot 3 |
+//!                   ^ durable   ^ start   ^ end         (positions recorded in mark n)
+//! ```
+//!
+//! The last four blocks of an active segment are mark slots, which are truncated away when the
+//! segment is sealed. Group n uses slot n mod 4. At most two groups are in flight, so the marks of
+//! the two groups before them always survive. A preallocated (spare) segment receives mark 0 before
+//! it is renamed into the log. Therefore a segment with a valid mark is active, and a segment
+//! without one is sealed and must be intact.
+//!
+//! A mark is one 4096-byte block, big-endian:
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -17,24 +29,24 @@
 //! | 32 | 8 | base offset of the segment; -1 in mark 0 |
 //! | 40 | 8 | sequence: 0, then 1 for the segment's first group, ... |
 //! | 48 | 8 | durable position: bytes of the segment flushed when the group was submitted |
-//! | 56 | 8 | durable end offset, there |
-//! | 64 | 4 | epoch of the last batch before it |
+//! | 56 | 8 | log end offset at the durable position |
+//! | 64 | 4 | epoch of the last durable batch |
 //! | 68 | 4 | epoch of the group's last batch |
-//! | 72 | 8 | start position of the group: behind the durable one if a group lay in between |
+//! | 72 | 8 | start position of the group; past the durable position if a group was in flight |
 //! | 80 | 8 | end position of the group |
 //! | 88 | 8 | end offset of the group |
 //! | 96 | 4 | blocks that the group writes |
 //! | 100 | 4 | blocks per chunk, a power of two |
-//! | 104 | 8 each | per chunk: CRC-32C, and where its last byte other than zero ends |
-//! | | 1 each | per block: a bit for each 512 bytes in which the group has a byte other than zero |
+//! | 104 | 8 each | per chunk: CRC-32C, and the length without trailing zeros |
+//! | | 1 each | per block: a bit for each 512-byte sector in which the group has a non-zero byte |
 //! | 4092 | 4 | CRC-32C of bytes 0 to 4091 |
 //!
-//! Only the group's own bytes are summed up, from its start position to its end: the rest of its
-//! first and last block may be another group's, which has a mark of its own.
+//! The checksums cover only the group's own bytes, because its first and last blocks may be shared
+//! with neighbouring groups.
 //!
-//! Release 0.1 wrote one group at a time, with marks of version 0 in two slots: without the start
-//! position, which was the durable one, so that all behind it stands 8 bytes earlier, and with the
-//! sums of whole blocks. They are read, for a log that 0.1 had no time to close, and never written.
+//! Version 0 marks are read, to recover a log that release 0.1 did not close, but never written.
+//! They assume one group in flight, use two slots and checksum whole blocks. They omit the start
+//! position, which equals the durable position, so later fields are 8 bytes earlier.
 
 mod seal;
 
@@ -44,35 +56,39 @@ use crate::log_identity::LogIdentity;
 use quorate_raft::{Epoch, Offset};
 use seal::seal;
 
-/// The unit in which segments are written, in bytes. Covers the direct-I/O alignment of all common
-/// disks; `check_data_dir` refuses others.
+/// The block size for segment writes, in bytes. It satisfies the direct I/O alignment of all common
+/// disks; `check_data_dir` rejects other disks.
 pub const BLOCK_BYTES: usize = 4096;
-/// The same as a position in a file.
+/// [`BLOCK_BYTES`] as a `u64`, for arithmetic on file positions.
 pub const BLOCK: u64 = BLOCK_BYTES as u64;
 
-/// Blocks at the end of an active segment for marks. Two groups may be on their way, whose marks
-/// may be torn; the last durable one is judged by its own mark and the one before it.
+/// The number of blocks at the end of an active segment that hold marks (per-write recovery
+/// metadata), one mark each.
+///
+/// A crash may tear the marks of the two writes in flight. Verifying the last durable write takes
+/// two more: its own mark and the previous one.
 pub const MARK_SLOTS: u64 = 4;
 
-/// Base offset in the mark of a segment that has none yet.
+/// The placeholder base offset recorded in a preallocated segment that is not yet part of the log.
 const SPARE_BASE: Offset = Offset(-1);
 
-/// Size of a mark: one block, so that it never shares a block with anything else.
+/// The encoded size of a [`Mark`]. It is a full block, so that it never shares one with other data.
 pub const MARK_BYTES: usize = BLOCK_BYTES;
 
 const MAGIC: [u8; 8] = *b"QRTMARK\0";
 const VERSION: [u8; 4] = 1_u32.to_be_bytes();
 const OLD_VERSION: [u8; 4] = [0; 4];
-/// How much earlier it has what stands behind the start position.
+/// The size of the start position field, which version 0 of the [`Mark`] format lacks. In that
+/// version, all following fields are this many bytes earlier.
 const OLD_SHIFT: usize = 8;
 const COUNTS_AT: usize = 96;
 const SUMS_AT: usize = 104;
 const CRC_AT: usize = MARK_BYTES - 4;
 const SUM_BYTES: usize = 8;
-/// Smallest unit that a disk writes as a whole. Larger ones are multiples of it.
+/// The smallest unit that a disk writes atomically. Larger sectors are multiples of this size.
 const SECTOR_BYTES: usize = 512;
 
-/// Most blocks that one group writes: the largest batch, and two more that it touches in part.
+/// The maximum number of blocks in a write group: the largest batch plus two partial blocks.
 #[doc(hidden)]
 pub const GROUP_BLOCKS_MAX: usize = BATCH_BYTES_LIMIT / BLOCK_BYTES + 2;
 const _: () = assert!(
@@ -82,81 +98,89 @@ const _: () = assert!(
 const _: () = assert!(BATCH_BYTES_LIMIT.is_multiple_of(BLOCK_BYTES));
 const _: () = assert!(BLOCK_BYTES / SECTOR_BYTES == 8, "a byte of bits per block");
 
-/// Most blocks of which a mark has room for a sum of each.
+/// The size, in blocks, of the largest write that gets one checksum per block. More checksums would
+/// not fit in a [`Mark`], so larger writes use one checksum for several blocks.
 const SINGLE_BLOCKS_MAX: usize = (CRC_AT - SUMS_AT) / (SUM_BYTES + 1);
 
-/// What one group wrote, and what was durable before it.
+/// Recovery metadata stored with each write group (the batches that share one fsync).
+///
+/// It records the group's position and checksums, and how much of the log was already durable.
+/// Recovery uses it to distinguish a torn write from corruption.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// Base offset of the segment that the mark belongs to.
+    /// The base offset of the segment that was written to.
     pub segment_base: Offset,
-    /// Number of the group in its segment, from 1. 0: no group yet.
+    /// The write group's number within its segment, starting at 1. An unused segment has 0.
     pub sequence: u64,
-    /// Bytes of the segment that were durable when the group was submitted.
+    /// The number of bytes of the segment that were already durable when this write was submitted.
     pub durable_position: u64,
-    /// End of the log there (exclusive).
+    /// The log end offset (exclusive) at `durable_position`.
     pub durable_offset: Offset,
     /// Epoch of the last batch before `durable_offset`.
     pub durable_epoch: Epoch,
-    /// Where the group's bytes begin. In between is the group before it, if it was not durable yet.
+    /// The file position where the write group starts. It exceeds `durable_position` if the
+    /// previous group was still in flight.
     pub start_position: u64,
-    /// Where the group's bytes end.
+    /// The file position where the write group ends.
     pub end_position: u64,
-    /// End of the log there (exclusive).
+    /// The log end offset (exclusive) after the write group.
     pub end_offset: Offset,
-    /// Epoch of the group's last batch.
+    /// The epoch of the last batch in this write.
     pub end_epoch: Epoch,
-    /// Checksums of the group's blocks as they were submitted.
+    /// The checksums of the blocks in this write.
     pub sums: GroupSums,
 }
 
-/// Checksums of the blocks that one group writes, in chunks of one or more blocks.
+/// The checksums of a write group (the batches that share one fsync). Each checksum covers a chunk
+/// of one or more blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSums {
     blocks_per_chunk: usize,
     chunks: Vec<ChunkSum>,
-    /// Per block, a bit for each sector in which the group's own bytes are not all zero.
+    /// One bitmap per block. A bit is set if the write put non-zero data into that sector.
     sectors: Vec<u8>,
-    /// They are sums of whole blocks, as release 0.1 made them.
+    /// Whether the checksums use format version 0, which covers whole blocks instead of only the
+    /// newly written bytes.
     is_old: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ChunkSum {
     crc: u32,
-    /// Bytes of the chunk up to its last one that is not zero.
+    /// The chunk's length without trailing zeros.
     content_end: u32,
 }
 
-/// The sums of a group that still fills, made as its blocks become full, so that little is left to
-/// do when the group is to be written.
+/// Checksums of the write group being filled. They are computed as each block fills, so little work
+/// remains at submission.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct RunningSums {
-    /// Of each full block, with its bits.
+    /// The checksum and non-zero sector bitmap of each full block.
     blocks: Vec<(ChunkSum, u8)>,
 }
 
-/// What became of a chunk of a group.
+/// The result of comparing a chunk (one or more blocks) on disk with the checksum recorded when it
+/// was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum ChunkState {
-    /// It is as it was submitted.
+    /// The chunk matches what was submitted.
     Landed,
-    /// A part of it still is as it was before the group: the write did not finish.
+    /// The write was interrupted: part of the chunk still has its previous content.
     Torn,
-    /// It is neither: something else changed it.
+    /// The chunk is corrupt in a way that an interrupted write cannot explain.
     Damaged {
-        /// Checksum as submitted.
+        /// The checksum recorded when the chunk was written.
         expected: u32,
-        /// Checksum as found.
+        /// The checksum of the bytes on disk.
         found: u32,
     },
 }
 
 impl Mark {
-    /// The mark that a segment is prepared with, before it is known where it will begin: no group
-    /// was written.
+    /// Returns the initial recovery metadata for a preallocated segment, which has no base offset
+    /// or data yet.
     #[must_use]
     pub fn of_spare() -> Self {
         Self {
@@ -173,10 +197,10 @@ impl Mark {
         }
     }
 
-    /// Writes the mark into `block`.
+    /// Encodes this recovery metadata into `block`.
     ///
     /// # Panics
-    /// If `block` is not [`MARK_BYTES`] long.
+    /// Panics if `block` is not [`MARK_BYTES`] long.
     pub fn encode(&self, identity: LogIdentity, block: &mut [u8]) {
         block.fill(0);
         self.encode_fields(identity, block);
@@ -184,12 +208,14 @@ impl Mark {
         seal(block, CRC_AT);
     }
 
-    /// Writes the mark into `block` with the sums of `data` in place of its own: what
-    /// [`GroupSums::of`] gives, without memory for them, and `sums` has most of them already.
-    /// `block` must hold zeros or an earlier mark.
+    /// Encodes this recovery metadata into `block` without allocating, using the checksums of
+    /// `data` instead of `self.sums`.
+    ///
+    /// The checksums equal those of [`GroupSums::of`], and `sums` supplies the ones already
+    /// computed. `block` must hold zeros or a previously encoded `Mark`.
     ///
     /// # Panics
-    /// As [`Self::encode`] and [`GroupSums::of`].
+    /// See [`Self::encode`] and [`GroupSums::of`].
     #[doc(hidden)]
     pub fn encode_group(
         &self,
@@ -223,9 +249,9 @@ impl Mark {
         put(88, &self.end_offset.0.to_be_bytes());
     }
 
-    /// Reads the mark in `block`. `None` unless it is whole, of this log and of this segment (or
-    /// that of a spare, which any segment begins with): a slot that was never written, was torn, or
-    /// holds something else.
+    /// Decodes the recovery metadata in `block`. Returns `None` if the block is unwritten, torn, or
+    /// belongs to another log or segment. The initial metadata from preallocation is valid for any
+    /// segment.
     #[must_use]
     pub fn decode(block: &[u8], identity: LogIdentity, segment_base: Offset) -> Option<Self> {
         if identity_of_mark(block) != Some(identity) {
@@ -259,13 +285,14 @@ impl Mark {
         (belongs && ordered && mark.covers_its_group()).then_some(mark)
     }
 
-    /// How many slots there are for marks of this kind, in as many blocks at the segment's end.
+    /// Returns the number of blocks that this format version reserves for recovery metadata at the
+    /// end of a segment.
     #[must_use]
     pub fn slots(&self) -> u64 {
         if self.sums.is_old { 2 } else { MARK_SLOTS }
     }
 
-    /// First byte of the first block that the group writes.
+    /// Returns the file position of the write group's first block.
     #[must_use]
     pub fn first_block_position(&self) -> u64 {
         self.start_position / BLOCK * BLOCK
@@ -281,7 +308,8 @@ impl Mark {
     }
 }
 
-/// Whether `block` is a whole mark of any log: its magic, version and checksum hold.
+/// Returns whether `block` is an encoded [`Mark`] (per-write recovery metadata) of any log. Checks
+/// the magic bytes, version and checksum.
 #[doc(hidden)]
 pub fn is_mark(block: &[u8]) -> bool {
     block.len() == MARK_BYTES
@@ -290,7 +318,7 @@ pub fn is_mark(block: &[u8]) -> bool {
         && crc32c(&block[..CRC_AT]).to_be_bytes() == block[CRC_AT..]
 }
 
-/// The identity in `block`, if that is a mark.
+/// Returns the ID of the log that wrote `block`, if the block is a valid encoded [`Mark`].
 #[doc(hidden)]
 #[must_use]
 pub fn identity_of_mark(block: &[u8]) -> Option<LogIdentity> {
@@ -298,7 +326,7 @@ pub fn identity_of_mark(block: &[u8]) -> Option<LogIdentity> {
 }
 
 impl RunningSums {
-    /// No group yet. Nothing is allocated later.
+    /// Creates an empty set of checksums, allocating all memory up front.
     #[doc(hidden)]
     pub fn new() -> Self {
         Self {
@@ -306,14 +334,14 @@ impl RunningSums {
         }
     }
 
-    /// Another group begins.
+    /// Resets the checksums for the next write group.
     #[doc(hidden)]
     pub fn clear(&mut self) {
         self.blocks.clear();
     }
 
-    /// What the group writes from its first block on is `data` by now; it only grows. `prefix` as
-    /// for [`GroupSums::of`].
+    /// Checksums the blocks of `data` that have filled since the last call. `data` may only grow
+    /// between calls. See [`GroupSums::of`] for the arguments.
     #[doc(hidden)]
     pub fn extend(&mut self, data: &[u8], prefix: usize) {
         let full = data.chunks_exact(BLOCK_BYTES).take(SINGLE_BLOCKS_MAX);
@@ -328,7 +356,7 @@ impl RunningSums {
         self.blocks.push((ChunkSum::of(block, prefix), bits[0]));
     }
 
-    /// Writes the sums of `data` where a mark has them.
+    /// Writes the checksums of `data` into `block`, which holds an encoded [`Mark`].
     fn encode(&mut self, data: &[u8], prefix: usize, block: &mut [u8]) {
         let count = data.len().div_ceil(BLOCK_BYTES);
         if count > SINGLE_BLOCKS_MAX {
@@ -351,11 +379,11 @@ impl RunningSums {
 }
 
 impl GroupSums {
-    /// Sums of `data`, which a group writes from its first block on, up to its end. The first
-    /// `prefix` bytes are those of the groups before it.
+    /// Computes the checksums of a write group. `data` starts at a block boundary, and its first
+    /// `prefix` bytes belong to earlier groups.
     ///
     /// # Panics
-    /// If `data` is more than a group has.
+    /// Panics if `data` exceeds the maximum group size.
     #[must_use]
     pub fn of(data: &[u8], prefix: usize) -> Self {
         let mut block = [0; MARK_BYTES];
@@ -363,13 +391,13 @@ impl GroupSums {
         Self::decode(&block, false).expect("just encoded")
     }
 
-    /// How many chunks.
+    /// Returns the number of checksummed chunks.
     #[doc(hidden)]
     pub fn chunk_count(&self) -> usize {
         self.chunks.len()
     }
 
-    /// Bytes of the group that chunk `index` covers, from the group's first block on.
+    /// Returns the byte range of chunk `index`, relative to the write group's first block.
     #[doc(hidden)]
     pub fn chunk_range(&self, index: usize) -> std::ops::Range<usize> {
         let first = index * self.blocks_per_chunk;
@@ -377,18 +405,19 @@ impl GroupSums {
         first * BLOCK_BYTES..end * BLOCK_BYTES
     }
 
-    /// Whether they go to the end of the group's last block.
+    /// Returns whether the checksums use format version 0, which covers whole blocks instead of
+    /// only the newly written bytes.
     #[doc(hidden)]
     pub fn are_of_whole_blocks(&self) -> bool {
         self.is_old
     }
 
-    /// What became of chunk `index`, whose bytes are now `bytes`, as far as the sums go, and of
-    /// which the first `prefix` are of the groups before it.
+    /// Classifies chunk `index` as intact, torn or corrupt. `bytes` is the chunk as read from disk,
+    /// and its first `prefix` bytes belong to earlier writes.
     ///
-    /// Segments are zeroed before use, so a sector that the write did not reach is zero from
-    /// `prefix` on where the group has other bytes. A write that stopped inside a sector (which D2
-    /// rules out, but a copy of a file may have) shows in the zeros at the chunk's end.
+    /// Unwritten space reads as zeros, so a sector that the write missed is zero where data is
+    /// expected. A write that stopped inside a sector shows as extra trailing zeros. Disks write
+    /// sectors atomically, but a copied file can look like that.
     #[doc(hidden)]
     pub fn judge(&self, index: usize, bytes: &[u8], prefix: usize) -> ChunkState {
         let expected = self.chunks[index];
@@ -453,7 +482,7 @@ impl GroupSums {
 }
 
 impl ChunkSum {
-    /// Of `bytes` without the first `prefix`.
+    /// Computes the checksum of `bytes`, skipping the first `prefix` bytes.
     fn of(bytes: &[u8], prefix: usize) -> Self {
         let own = &bytes[prefix.min(bytes.len())..];
         Self {
@@ -469,8 +498,8 @@ impl ChunkSum {
     }
 }
 
-/// Where the zeros at the end of `bytes` begin. A small group leaves most of its block to them, so
-/// they are looked at 64 at a time.
+/// Returns the length of `bytes` without trailing zeros. Long zero runs are common, so it compares
+/// 64 bytes at a time.
 fn content_end(bytes: &[u8]) -> usize {
     let (_, parts) = bytes.as_rchunks::<64>();
     let zeros = parts.iter().rev().take_while(|part| **part == [0; 64]);
@@ -479,7 +508,7 @@ fn content_end(bytes: &[u8]) -> usize {
     last.map_or(0, |at| at + 1)
 }
 
-/// Writes the sums of `data` where a mark has them.
+/// Computes the checksums of `data` and writes them into `block`, which holds an encoded [`Mark`].
 fn encode_sums(data: &[u8], prefix: usize, block: &mut [u8]) {
     let blocks = data.len().div_ceil(BLOCK_BYTES);
     assert!(blocks <= GROUP_BLOCKS_MAX, "a group of {blocks} blocks");
@@ -494,20 +523,23 @@ fn encode_sums(data: &[u8], prefix: usize, block: &mut [u8]) {
     put_counts(block, blocks, per_chunk);
 }
 
-/// Both are bounded by `GROUP_BLOCKS_MAX`.
+/// Writes the block count and chunk size into an encoded [`Mark`]. Both are at most
+/// `GROUP_BLOCKS_MAX`.
 fn put_counts(block: &mut [u8], blocks: usize, per_chunk: usize) {
     let counts = &mut block[COUNTS_AT..SUMS_AT];
     counts[..4].copy_from_slice(&(blocks as u32).to_be_bytes());
     counts[4..].copy_from_slice(&(per_chunk as u32).to_be_bytes());
 }
 
-/// A mark has only zeros from here to its checksum.
+/// Returns an upper bound on the length of the [`Mark`] encoded in `block`. Only zero padding and
+/// the CRC follow.
 fn used_bytes(block: &[u8]) -> usize {
     let blocks = u32::from_be_bytes(array(block, COUNTS_AT)) as usize;
     CRC_AT.min(SUMS_AT + blocks * (SUM_BYTES + 1))
 }
 
-/// The smallest power of two with which the sums of `blocks` blocks fit into a mark.
+/// Returns how many blocks each checksum covers in a write of `blocks` blocks. This is the smallest
+/// power of two for which all checksums fit in a [`Mark`].
 fn blocks_per_chunk(blocks: usize) -> usize {
     let mut per_chunk = 1;
     while SUMS_AT + blocks.div_ceil(per_chunk) * SUM_BYTES + blocks > CRC_AT {
@@ -516,8 +548,7 @@ fn blocks_per_chunk(blocks: usize) -> usize {
     per_chunk
 }
 
-/// Per block, a bit for each sector that has a byte other than zero behind the first `prefix`
-/// bytes.
+/// Sets a bit for each sector that has a non-zero byte, ignoring the first `prefix` bytes.
 fn put_sector_bits(data: &[u8], prefix: usize, bits: &mut [u8]) {
     for (index, sector) in data
         .chunks(SECTOR_BYTES)

@@ -3,13 +3,13 @@
 
 /// The layout of one type of record.
 pub(super) struct Layout {
-    /// Names the type in a record.
+    /// The record type's numeric ID.
     pub number: u64,
-    /// Names it to people.
+    /// The record type's display name.
     pub name: &'static str,
     /// Newest version; the oldest is 0.
     pub version_max: i16,
-    /// All fields; those with a tag stand behind the others, whatever their place here.
+    /// All fields. Tagged fields are encoded last, regardless of their position here.
     pub fields: &'static [Field],
 }
 
@@ -17,22 +17,22 @@ pub(super) struct Layout {
 pub(super) struct Field {
     pub name: &'static str,
     pub kind: Kind,
-    /// First version that has it.
+    /// The first record version that includes the field.
     pub since: i16,
-    /// The tag by which it is there, if it may be left out.
+    /// The tag number, if this is an optional tagged field.
     pub tag: Option<u64>,
 }
 
-/// What a field holds. Texts and lists may be null.
+/// The type of a field. Strings and lists are nullable.
 pub(super) enum Kind {
     Bool,
-    /// A signed number of so many bytes.
+    /// A signed integer with the given width in bytes.
     Int(u32),
     Port,
     Float,
     Uuid,
     Text,
-    /// Bytes that are not shown.
+    /// A byte string with credentials, which is redacted in the output.
     Secret,
     List(&'static Kind),
     Struct(&'static [Field]),
@@ -91,7 +91,7 @@ const FEATURE: &[Field] = &[
 
 const ENTITY: &[Field] = &[field("entityType", Text), field("entityName", Text)];
 
-/// All of them.
+/// The layouts of all known metadata record types.
 pub(super) const LAYOUTS: &[Layout] = &[
     layout(
         0,

@@ -14,15 +14,16 @@ use std::fmt;
 
 const FRAME_VERSION: u64 = 1;
 
-/// A record of Kafka's metadata. As text: its type as Kafka names it, and its fields as JSON.
+/// A decoded Kafka cluster metadata record. It displays as the type name followed by the fields as
+/// JSON.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct MetadataRecord {
-    /// Its type, such as `TOPIC_RECORD`.
+    /// The record's type, such as `TOPIC_RECORD`.
     #[serde(rename = "type")]
     pub kind: &'static str,
-    /// Version of its layout.
+    /// Version of the record's layout.
     pub version: i16,
-    /// Its fields that are there.
+    /// The fields present in the record.
     pub data: Fields,
 }
 
@@ -33,7 +34,7 @@ impl fmt::Display for MetadataRecord {
     }
 }
 
-/// Names and values, in the order of the layout.
+/// The field names and values of a metadata record, in encoding order.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Fields(Vec<(&'static str, Value)>);
 
@@ -59,8 +60,8 @@ enum Value {
     Struct(Fields),
 }
 
-/// Reads the value of a record; `None` if it is no metadata record of a type and version that
-/// Kafka 4.4 has, from its first to its last byte.
+/// Decodes a record value. Returns `None` unless it is exactly one metadata record known to Kafka
+/// 4.4.
 #[must_use]
 pub fn decode_metadata_record(value: &[u8]) -> Option<MetadataRecord> {
     let mut rest = value;
@@ -121,7 +122,7 @@ fn take_value(bytes: &mut &[u8], kind: &Kind, version: i16) -> Option<Value> {
             Some(size) => Value::Text(String::from_utf8(take_bytes(bytes, size)?.to_vec()).ok()?),
             None => Value::Null,
         },
-        // What a user's password is checked with is nobody's business.
+        // Redact credentials.
         Kind::Secret => {
             let size = take_unsigned(bytes)?.checked_sub(1)?;
             take_bytes(bytes, size)?;
@@ -145,7 +146,7 @@ fn take_bytes<'a>(bytes: &mut &'a [u8], size: u64) -> Option<&'a [u8]> {
     Some(taken)
 }
 
-/// A big-endian signed number of `size` bytes.
+/// Reads a big-endian signed integer of `size` bytes and advances `bytes`.
 fn take_number(bytes: &mut &[u8], size: u32) -> Option<i64> {
     let taken = take_bytes(bytes, size.into())?;
     let number = taken
@@ -160,7 +161,7 @@ mod tests {
     use super::*;
     use crate::{batches, records};
 
-    /// What `kafka-storage format` writes.
+    /// A bootstrap snapshot written by `kafka-storage format`.
     const CHECKPOINT: &[u8] = include_bytes!("../testdata/bootstrap-standalone-0-0.checkpoint");
 
     fn values() -> Vec<Vec<u8>> {

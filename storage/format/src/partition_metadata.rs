@@ -7,7 +7,7 @@ use crate::{FileFormatError, malformed};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-/// The file's content.
+/// Encodes a `partition.metadata` file.
 #[must_use]
 pub fn encode_partition_metadata(topic_id: [u8; 16]) -> Vec<u8> {
     let id = URL_SAFE_NO_PAD.encode(topic_id);
@@ -17,7 +17,7 @@ pub fn encode_partition_metadata(topic_id: [u8; 16]) -> Vec<u8> {
 /// Reads the topic id.
 ///
 /// # Errors
-/// If a line is missing or malformed, or the version is not 0.
+/// Fails if a line is missing or malformed, or the version is not 0.
 pub fn decode_partition_metadata(bytes: &[u8]) -> Result<[u8; 16], FileFormatError> {
     let text = std::str::from_utf8(bytes).map_err(|_| malformed("it is not UTF-8 text"))?;
     let mut lines = text.lines();
@@ -38,12 +38,12 @@ fn field<'a>(line: Option<&'a str>, key: &str) -> Result<&'a str, FileFormatErro
         .ok_or_else(|| malformed(format!("it has no {key}")))
 }
 
-/// Sixteen bytes as Kafka writes a uuid in text, or `None`.
+/// Parses a UUID in Kafka's base64url form.
 pub(super) fn decode_uuid(text: &str) -> Option<[u8; 16]> {
     URL_SAFE_NO_PAD.decode(text).ok()?.try_into().ok()
 }
 
-/// A uuid as Kafka writes it in text.
+/// Formats a UUID in Kafka's base64url form.
 pub(super) fn encode_uuid(id: [u8; 16]) -> String {
     URL_SAFE_NO_PAD.encode(id)
 }

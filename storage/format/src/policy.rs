@@ -13,28 +13,28 @@ use std::fmt;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// What happens to old records.
+/// The strategy for removing old records (`cleanup.policy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Cleanup {
-    /// All records stay.
+    /// Keep all records.
     #[default]
     Keep,
-    /// The latest record of each key stays.
+    /// Keep the latest record of each key.
     Compact,
-    /// The oldest records go.
+    /// Delete the oldest records according to the retention limits.
     Delete,
 }
 
-/// How much of the log is kept. The defaults of the settings are Kafka's.
+/// The log's retention and compaction settings. The retention defaults match Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
-    /// `cleanup.policy`
+    /// The strategy for removing old records (`cleanup.policy`).
     pub cleanup: Cleanup,
-    /// `delete.retention.ms`: how long a compacted log keeps a record without a value, at least.
+    /// `delete.retention.ms`: the minimum time that a compacted log keeps a tombstone.
     pub delete_retention_ms: i64,
-    /// `retention.bytes`; -1: no limit.
+    /// The log size above which old records are deleted (`retention.bytes`), or -1 for no limit.
     pub retention_bytes: i64,
-    /// `retention.ms`; -1: no limit.
+    /// The age after which records are deleted (`retention.ms`), or -1 for no limit.
     pub retention_ms: i64,
 }
 
@@ -49,7 +49,7 @@ impl Default for CleanupPolicy {
     }
 }
 
-/// The settings of a policy, in the order in which they are shown.
+/// The names of the cleanup policy's settings, in display order.
 pub const POLICY_SETTINGS: [&str; 4] = [
     "cleanup.policy",
     "delete.retention.ms",
@@ -63,17 +63,17 @@ pub enum PolicyError {
     /// There is no such setting.
     #[error("{name:?} is not a setting of the log. Allowed: {}", POLICY_SETTINGS.join(", "))]
     UnknownSetting {
-        /// What was given.
+        /// The unrecognized setting name.
         name: String,
     },
-    /// It does not take this value.
+    /// The value is invalid for the setting.
     #[error("{name}={value:?} is not allowed. Allowed: {allowed}")]
     InvalidValue {
         /// The setting.
         name: &'static str,
-        /// What was given.
+        /// The rejected value.
         value: String,
-        /// What it takes.
+        /// A description of the allowed values.
         allowed: &'static str,
     },
 }
@@ -89,11 +89,11 @@ impl fmt::Display for Cleanup {
 }
 
 impl CleanupPolicy {
-    /// Changes one setting. An empty `cleanup.policy` keeps everything, as in Kafka. `None` as the
-    /// value brings the default back.
+    /// Changes one setting, or resets it if `value` is `None`. An empty `cleanup.policy` keeps
+    /// everything, as in Kafka.
     ///
     /// # Errors
-    /// Nothing was changed.
+    /// Fails, leaving the policy unchanged, if the name or value is invalid.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
         let default = Self::default();
         let value = value.map(str::trim);
@@ -132,7 +132,7 @@ impl CleanupPolicy {
         Ok(())
     }
 
-    /// The settings and their values, in the order of [`POLICY_SETTINGS`].
+    /// Returns the settings and their values, in the order of [`POLICY_SETTINGS`].
     #[must_use]
     pub fn settings(&self) -> [(&'static str, String); 4] {
         let [cleanup, delete_retention, bytes, ms] = POLICY_SETTINGS;
@@ -161,7 +161,7 @@ impl CleanupPolicy {
         out
     }
 
-    /// `None` if the bytes are no policy.
+    /// Decodes a policy. Returns `None` if it is malformed.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (&kind, numbers) = bytes.split_first()?;
         let cleanup = match kind {

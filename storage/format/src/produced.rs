@@ -1,5 +1,5 @@
-//! The gate for a producer's batch: checked whole, since a poison batch with a valid CRC would be
-//! committed and stop every reader. Nothing behind this gate looks at a producer's bytes again.
+//! Validates batches from producers. Every record is checked, because a malformed batch with a
+//! valid CRC would be committed and then block every consumer.
 
 use crate::batch::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE,
@@ -8,39 +8,42 @@ use crate::compressed::Decompressor;
 use crate::crc::crc32c;
 use crate::record_check::{RecordsFault, check_records};
 
-/// A batch that may be appended.
+/// The metadata of a validated producer batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchInfo {
-    /// Records in it, at least 1.
+    /// The number of records, at least 1.
     pub count: i32,
-    /// Its size in bytes.
+    /// The batch's size in bytes.
     pub size: usize,
-    /// How its records are compressed. If they are, nothing is known of them yet: see
+    /// The compression codec. Compressed records must still be validated with
     /// [`crate::Decompressor`].
     pub codec: Codec,
     /// Timestamp of the batch in ms.
     pub base_timestamp: i64,
-    /// Largest timestamp in ms, as the producer says.
+    /// The largest record timestamp in milliseconds, as declared by the producer.
     pub max_timestamp: i64,
-    /// Of an idempotent producer, else -1.
+    /// The producer ID, or -1 if the producer is not idempotent.
     pub producer_id: i64,
-    /// Of an idempotent producer, else -1.
+    /// The producer epoch, or -1 if the producer is not idempotent.
     pub producer_epoch: i16,
-    /// Of an idempotent producer, else -1.
+    /// The first sequence number, or -1 if the producer is not idempotent.
     pub base_sequence: i32,
 }
 
-/// Checks a producer's batch: exactly one batch of magic 2 that fills `bytes`, at most
-/// [`BATCH_BYTES_MAX`] long, with base offset 0, a valid CRC, no control, transaction or unknown
-/// bit, records as many as it says, and, if not compressed, each of them well formed.
+/// Validates a batch from a producer.
+///
+/// `bytes` must be exactly one magic 2 batch of at most [`BATCH_BYTES_MAX`], with base offset 0, a
+/// valid CRC, a consistent record count and no attributes except the codec. Uncompressed records
+/// must be well formed.
 ///
 /// # Errors
-/// The first fault found; its `error_code` is the response.
+/// Returns the first violation. Its `error_code` goes into the response.
 pub fn check_produced(bytes: &[u8]) -> Result<BatchInfo, BatchError> {
     Ok(inspect_produced(bytes)?.0)
 }
 
-/// As [`check_produced`]. Also says whether a batch without compression has conditions.
+/// Validates like [`check_produced`], and also returns whether any record has a conditional-append
+/// header (`quorate.if.*`). The flag is always false for a compressed batch.
 #[doc(hidden)]
 pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     if bytes.len() > BATCH_BYTES_MAX {
@@ -69,7 +72,7 @@ pub fn inspect_produced(bytes: &[u8]) -> Result<(BatchInfo, bool), BatchError> {
     Ok((info, has_conditions))
 }
 
-/// A copy of a whole `batch` with these numbers of an idempotent producer.
+/// Returns a copy of `batch` with the given producer ID, epoch and base sequence.
 #[doc(hidden)]
 #[must_use]
 pub fn with_producer(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
@@ -86,8 +89,10 @@ fn set_producer(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// Marks a batch as a proposal of the node `session`. It gets a producer id without an epoch, which
-/// no producer may send.
+/// Tags a batch as a state machine proposal from the node session `session`.
+///
+/// The session is stored as the producer ID, with producer epoch -1. Ordinary producers are not
+/// allowed to send that combination.
 #[doc(hidden)]
 pub fn mark_proposed(batch: &mut [u8], session: i64, sequence: i32) {
     set_producer(batch, session, -1, sequence);
@@ -96,7 +101,7 @@ pub fn mark_proposed(batch: &mut [u8], session: i64, sequence: i32) {
 /// Checks the first batch of `bytes`, which another node has proposed.
 ///
 /// # Errors
-/// If it is malformed, compressed or not marked as a proposal.
+/// Fails if it is malformed, compressed or not marked as a proposal.
 #[doc(hidden)]
 pub fn inspect_proposed(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse_whole(bytes)?;
@@ -117,11 +122,11 @@ pub fn inspect_proposed(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// A copy of `batch` with the largest timestamp of its records in its header. Some producers leave
-/// that field unset, but the time index relies on it.
+/// Returns a copy of `batch` whose max timestamp field is recomputed from its records. Some
+/// producers leave that field unset, but the time index relies on it.
 ///
 /// # Errors
-/// If the batch is not whole, or a record is malformed.
+/// Fails if the batch is incomplete or corrupt, or a record is malformed.
 pub fn with_max_timestamp(
     batch: &[u8],
     decompressor: &mut Decompressor,

@@ -31,13 +31,13 @@ struct VoterJson {
     voter_id: NodeId,
 }
 
-/// Only the version, since the other keys depend on it.
+/// The version field alone, parsed first because the other keys depend on it.
 #[derive(Deserialize)]
 struct VersionJson {
     data_version: Option<i64>,
 }
 
-/// The content in version 0. The vote's directory is not kept.
+/// Encodes `quorum-state` in version 0, which omits the voted directory ID.
 #[must_use]
 pub fn encode_quorum_state_v0(election: &ElectionState, voters: &[NodeId]) -> Vec<u8> {
     let mut text = format!(
@@ -56,7 +56,7 @@ pub fn encode_quorum_state_v0(election: &ElectionState, voters: &[NodeId]) -> Ve
     text.into_bytes()
 }
 
-/// The content in version 1, for kraft.version 1.
+/// Encodes `quorum-state` in version 1, for `kraft.version` 1.
 #[must_use]
 pub fn encode_quorum_state_v1(election: &ElectionState) -> Vec<u8> {
     let voted = election.voted.unwrap_or(ReplicaKey::of(-1));
@@ -71,7 +71,7 @@ pub fn encode_quorum_state_v1(election: &ElectionState) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Adds the checksum to a content of either version.
+/// Adds a checksum field to an encoded `quorum-state` file.
 #[doc(hidden)]
 #[must_use]
 pub fn with_quorum_state_sum(mut content: Vec<u8>) -> Vec<u8> {
@@ -88,11 +88,11 @@ fn has_wrong_sum(bytes: &[u8]) -> bool {
     })
 }
 
-/// Reads either version.
+/// Decodes a `quorum-state` file of version 0 or 1.
 ///
 /// # Errors
-/// If the file is empty, cut or not JSON, `data_version` is missing or not 0 or 1, a number is
-/// out of range, or the checksum is wrong.
+/// Fails if the JSON is malformed, `data_version` is missing or unsupported, a number is out of
+/// range, or the checksum is wrong.
 pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatError> {
     let json_error = |e: serde_json::Error| malformed(e.to_string());
     let version: VersionJson = serde_json::from_slice(bytes).map_err(json_error)?;
@@ -116,10 +116,10 @@ pub fn decode_quorum_state(bytes: &[u8]) -> Result<ElectionState, FileFormatErro
     })
 }
 
-/// The voters of a version 0 file; `None` if it lists none, as in version 1.
+/// Decodes the voter list of a `quorum-state` file. Returns `None` if it has none, as in version 1.
 ///
 /// # Errors
-/// If what stands there is no list of voters.
+/// Fails if the JSON is malformed.
 pub fn decode_quorum_state_voters(bytes: &[u8]) -> Result<Option<Vec<NodeId>>, FileFormatError> {
     let json: Json = serde_json::from_slice(bytes).map_err(|error| malformed(error.to_string()))?;
     let voters = json.current_voters.unwrap_or_default();
@@ -142,7 +142,7 @@ mod tests {
 
     const GOLDEN: &[u8] = include_bytes!("../testdata/quorum-state");
 
-    /// Conformance 20.
+    /// Conformance 20. Kafka's `quorum-state` file round-trips unchanged, including its voters.
     #[test]
     fn kafkas_file_is_read_and_written_byte_for_byte() {
         let election = decode_quorum_state(GOLDEN).unwrap();
@@ -152,7 +152,8 @@ mod tests {
         assert_eq!(decode_quorum_state_voters(GOLDEN), Ok(Some(vec![1])));
     }
 
-    /// Conformance 18.
+    /// Conformance 18. A vote round-trips in both versions of `quorum-state`, but only version 1
+    /// keeps the candidate's directory ID.
     #[test]
     fn version_1_keeps_the_directory_of_the_vote() {
         let election = ElectionState {
@@ -184,7 +185,8 @@ mod tests {
         }
     }
 
-    /// Conformance 19, 23.
+    /// Conformance 19, 23. Decoding rejects a truncated `quorum-state` file, invalid IDs or epochs,
+    /// and a missing or unknown version.
     #[test]
     fn a_file_that_is_not_whole_is_never_guessed_at() {
         for end in 0..GOLDEN.len() {

@@ -18,23 +18,22 @@ use quorate_raft::Offset;
 /// One record, pointing into its batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// Its offset.
+    /// The record's offset.
     pub offset: Offset,
-    /// Its timestamp in ms.
+    /// The record's timestamp in ms.
     pub timestamp: i64,
-    /// Its key, if it has one.
+    /// The record's key, if it has one.
     pub key: Option<&'a [u8]>,
-    /// Its value, if it has one.
+    /// The record's value, if it has one.
     pub value: Option<&'a [u8]>,
-    /// Its headers, in order.
+    /// The record's headers, in order.
     pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
 }
 
-/// Walks over the records of one whole batch, whose CRC is taken as checked.
+/// Iterates over the records of an uncompressed batch, without checking its CRC.
 ///
 /// # Errors
-/// What [`BatchHeader::parse`] finds, `Cut` if the batch is not all there, `Compressed` naming the
-/// codec.
+/// Returns errors from [`BatchHeader::parse`], `Cut` if the batch is incomplete, or `Compressed`.
 pub fn records(batch: &[u8]) -> Result<Records<'_>, BatchError> {
     let header = BatchHeader::parse(batch)?;
     if header.codec() != Codec::None {
@@ -49,8 +48,8 @@ pub fn records(batch: &[u8]) -> Result<Records<'_>, BatchError> {
     Ok(Records::new(header, bytes))
 }
 
-/// See [`records`]. Gives as many records as the header counts, or an error and then nothing; bytes
-/// left over behind the last record are an error too.
+/// The iterator returned by [`records`]. It stops after the first error. Extra bytes after the last
+/// record are an error.
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     header: BatchHeader,
@@ -85,7 +84,7 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// Those of a batch with this header, side by side in `bytes`.
+    /// Creates an iterator over `bytes`, the uncompressed records of the batch with `header`.
     pub(super) fn new(header: BatchHeader, bytes: &'a [u8]) -> Self {
         Self {
             header,
@@ -179,7 +178,7 @@ mod tests {
     use super::*;
     use crate::batch::tests::GOLDEN_LOG;
 
-    /// Conformance 278.
+    /// Conformance 278. Control and data records written by Kafka are decoded correctly.
     #[test]
     fn records_of_kafkas_batches_are_read() {
         let change: Vec<_> = records(GOLDEN_LOG).unwrap().collect();

@@ -1,36 +1,34 @@
-//! Checks that bytes are the records a batch says it has, wherever they come from: a slice, or a
-//! decompressor that yields them piece by piece. Keeps none of them and allocates nothing.
-//!
-//! The layout is that of `record.rs`, whose walk gives the records themselves.
+//! Validates records from a slice or a decompression stream, without allocating. See `record.rs`
+//! for the layout.
 
 use crate::batch::BatchHeader;
 use crate::conditions::{CONDITION_PREFIX, MISSPELT_BYTES_MAX, is_misspelt_condition};
 use crate::varint::take_i64;
 use std::io::{BufRead, ErrorKind};
 
-/// The sound records of a batch.
+/// A summary of a batch's validated records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct CheckedRecords {
-    /// Their size without compression.
+    /// The uncompressed size of the records.
     pub bytes: u64,
-    /// The name of a header begins with `quorate.if.`.
+    /// Whether any record has a `quorate.if.` header or a likely misspelling of one.
     pub has_conditions: bool,
 }
 
-/// What is wrong with the records of a batch.
+/// An error from validating the records of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecordsFault {
     /// A record is malformed, or there are more or fewer than the batch says.
     Record {
-        /// Which, from 0.
+        /// The zero-based index of the record in its batch.
         index: i32,
-        /// What is wrong with it.
+        /// Why the record is invalid.
         fault: &'static str,
     },
-    /// There are more bytes than is allowed.
+    /// The uncompressed records exceed the size limit.
     TooLarge,
-    /// The source failed: the compressed bytes are no such stream.
+    /// The compressed stream is invalid.
     Source,
 }
 
@@ -41,10 +39,10 @@ enum Fault {
     Source,
 }
 
-/// Checks the records in `source` to its end, of which at most `bytes_max` are read.
+/// Validates all records in `source`, reading at most `bytes_max` bytes.
 ///
 /// # Errors
-/// The first fault found.
+/// Returns the first problem found.
 pub(crate) fn check_records(
     source: &mut impl BufRead,
     header: &BatchHeader,
@@ -84,7 +82,7 @@ impl Fault {
     }
 }
 
-/// Checks one record: out of memory if it is all there, as nearly always, else piece by piece.
+/// Validates one record, in place if it is fully buffered and by streaming otherwise.
 fn next_record<B: BufRead>(
     stream: &mut Stream<'_, B>,
     header: &BatchHeader,
@@ -104,7 +102,8 @@ fn next_record<B: BufRead>(
     check_record(stream, length, header, index)
 }
 
-/// Checks what follows the length of a record. Returns whether it has conditions, also misspelt.
+/// Validates a record's body. Returns whether it has a conditional-append header (`quorate.if.*`)
+/// or a likely misspelling of one.
 fn check_record(
     source: &mut impl Source,
     length: u64,
@@ -152,7 +151,7 @@ fn check_record(
     }
 }
 
-/// Passes over bytes that may be null.
+/// Skips a nullable, length-prefixed field.
 fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(), Fault> {
     match source.signed(fault)? {
         -1 => Ok(()),
@@ -163,7 +162,7 @@ fn nullable(source: &mut impl Source, end: u64, fault: &'static str) -> Result<(
     }
 }
 
-/// A length or count: not negative, 31 bits.
+/// Reads a length or count, which must be a non-negative `i32`.
 fn length(
     source: &mut impl Source,
     missing: &'static str,
@@ -191,22 +190,22 @@ fn skip_within(
     source.skip(count, fault)
 }
 
-/// Where a record comes from.
+/// A source of record bytes: a slice or a stream.
 trait Source {
-    /// Goes up by what is taken.
+    /// Returns a counter that advances with each consumed byte.
     fn position(&self) -> u64;
 
-    /// A zigzag number of up to 64 bits, in ten bytes or fewer.
+    /// Reads a zigzag-encoded varint of up to 64 bits (at most ten bytes).
     fn signed(&mut self, fault: &'static str) -> Result<i64, Fault>;
 
-    /// Takes the next few bytes.
+    /// Reads exactly enough bytes to fill `into`.
     fn fill(&mut self, into: &mut [u8], fault: &'static str) -> Result<(), Fault>;
 
-    /// Passes over bytes.
+    /// Skips `count` bytes.
     fn skip(&mut self, count: u64, fault: &'static str) -> Result<(), Fault>;
 }
 
-/// A record that is all in memory. Its position counts up to the greatest number there is.
+/// Reads records from memory. The position is `MEMORY_END` minus the number of unread bytes.
 impl Source for &[u8] {
     fn position(&self) -> u64 {
         MEMORY_END - self.len() as u64
@@ -231,7 +230,7 @@ impl Source for &[u8] {
     }
 }
 
-/// The position behind every record in memory: nothing that is added to one overflows.
+/// The virtual end position of a slice source, small enough that adding a length cannot overflow.
 const MEMORY_END: u64 = 1 << 62;
 
 struct Stream<'a, B> {
@@ -242,7 +241,7 @@ struct Stream<'a, B> {
 }
 
 impl<B: BufRead> Stream<'_, B> {
-    /// Some of the next bytes; none at the end.
+    /// Returns the buffered bytes without consuming them, or an empty slice at the end.
     fn peek(&mut self) -> Result<&[u8], Fault> {
         let bytes = self.source.fill_buf().map_err(|error| match error.kind() {
             ErrorKind::FileTooLarge => Fault::TooLarge,
@@ -320,7 +319,8 @@ mod tests {
         builder.build()
     }
 
-    /// All ways to look at the records say the same: in memory, piece by piece, and by `records`.
+    /// Returns whether the records are valid, asserting that slice, streaming and iterator checks
+    /// agree.
     fn verdict(batch: &[u8]) -> bool {
         let header = BatchHeader::parse(batch).unwrap();
         let bytes = &batch[BATCH_HEADER_BYTES..];

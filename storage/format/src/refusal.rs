@@ -17,7 +17,7 @@ use quorate_raft::{Epoch, ErrorCode, Offset};
 
 const REFUSAL: i16 = 10_003;
 
-/// All that a later leader needs to refuse the same batch again.
+/// A logged rejection of a batch, which lets a later leader reject a retry in the same way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct LoggedRefusal {
@@ -26,7 +26,7 @@ pub struct LoggedRefusal {
     pub first_sequence: i32,
     pub last_sequence: i32,
     pub crc: u32,
-    /// The first of the refused sequence numbers. Several batches in a row may have been refused.
+    /// The first sequence number in the producer's current run of consecutively rejected batches.
     pub gap_start: i32,
     /// The CRC of the refused batch at `gap_start`.
     pub gap_crc: u32,
@@ -35,10 +35,10 @@ pub struct LoggedRefusal {
 }
 
 impl LoggedRefusal {
-    /// The size of its fields.
+    /// The encoded size of a refusal.
     pub const BYTES: usize = 45;
 
-    /// The batch that stores it. It has no place in the log yet.
+    /// Builds the control batch for this refusal, with no offset assigned yet.
     #[must_use]
     pub fn batch(&self, time_ms: i64) -> Vec<u8> {
         let mut value = vec![0, 0];
@@ -46,7 +46,7 @@ impl LoggedRefusal {
         control_batch((Offset(0), Epoch(0)), time_ms, REFUSAL, &value)
     }
 
-    /// The refusal, if `batch` is one of [`Self::batch`].
+    /// Decodes a batch built by [`Self::batch`]. Returns `None` for any other batch.
     #[must_use]
     pub fn in_batch(batch: &[u8]) -> Option<Self> {
         Self::take(&mut first_value(batch, REFUSAL)?.strip_prefix(&[0, 0])?)

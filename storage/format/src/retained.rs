@@ -1,5 +1,5 @@
-//! A batch of which some records stay and others go, as Kafka's log cleaner leaves it: base offset,
-//! last offset and producer fields are those of the whole batch, and the records are unchanged.
+//! Filters records out of a batch like Kafka's log cleaner, preserving its offset range and
+//! producer fields.
 
 use crate::batch::{
     BATCH_BYTES_LIMIT, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec,
@@ -12,13 +12,13 @@ use crate::varint::{put_signed, take_i32, take_i64};
 use quorate_raft::Offset;
 use std::borrow::Cow;
 
-/// What of a record decides whether it stays.
+/// A lightweight view of a record, used for compaction and filtering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct KeyedRecord<'a> {
     pub offset: Offset,
     pub key: Option<&'a [u8]>,
-    /// Whether it has a value. One without marks its key as deleted.
+    /// Whether the record has a value. A keyed record without one is a tombstone.
     pub has_value: bool,
     /// The value and the headers, with their lengths.
     rest: &'a [u8],
@@ -30,7 +30,7 @@ impl<'a> KeyedRecord<'a> {
         take_nullable(&mut &*self.rest, "").ok()?
     }
 
-    /// The names and values of the headers of a checked record. A missing value is empty.
+    /// Returns the names and values of the headers of a checked record. A missing value is empty.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
         let mut rest = self.rest;
         let count = take_nullable(&mut rest, "")
@@ -43,13 +43,13 @@ impl<'a> KeyedRecord<'a> {
     }
 }
 
-/// A record and the bytes that it stands in, from its length on.
+/// A parsed record and its raw bytes, including the length prefix.
 struct Found<'a> {
     record: KeyedRecord<'a>,
     bytes: &'a [u8],
 }
 
-/// The records of a batch, in memory that is used again.
+/// A record filter for batches, with reusable buffers.
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct Retainer {
@@ -61,7 +61,7 @@ impl Retainer {
     /// Calls `see` for each record of a whole batch whose CRC was checked.
     ///
     /// # Errors
-    /// If a record is malformed.
+    /// Fails if a record is malformed.
     #[doc(hidden)]
     pub fn look_at(
         &mut self,
@@ -75,11 +75,11 @@ impl Retainer {
         Ok(())
     }
 
-    /// The batch with those records alone that `stays` is true for. `None` if none stays.
-    /// It may be several batches: a client may have compressed the records better than we do.
+    /// Returns the batch with only the records that `stays` accepts, or `None` if there are none.
+    /// The result is split into several batches if recompression makes it too large.
     ///
     /// # Errors
-    /// If a record is malformed.
+    /// Fails if a record is malformed.
     #[doc(hidden)]
     pub fn retain<'b>(
         &mut self,
@@ -109,9 +109,11 @@ impl Retainer {
     }
 }
 
-/// Appends a batch with the `wanted` records of `batch` to `out`, if there are any. `plain` has the
-/// decompressed records. Nothing is compressed again: if the wanted records take as many bytes as
-/// the whole batch, or if a record is malformed, the whole batch is appended.
+/// Appends a copy of `batch` with only the `wanted` records to `out`. Appends nothing if no record
+/// is wanted. `plain` holds the batch's decompressed records.
+///
+/// The copy is uncompressed. The original batch is appended instead if the copy would not be
+/// smaller, or if a record is malformed.
 #[doc(hidden)]
 pub fn select_records(
     header: &BatchHeader,
@@ -234,7 +236,7 @@ fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<()
     pack(&head, count - half, &later, out)
 }
 
-/// The same records for a batch that begins `shift` offsets later.
+/// Re-encodes `records` for a batch whose base offset is `shift` higher.
 fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(records.len());
     while !records.is_empty() {
@@ -250,7 +252,7 @@ fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// `batch` with `count` records in place of its own.
+/// Builds a batch from the header of `batch` and `count` encoded `records`.
 fn with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..BATCH_HEADER_BYTES], records].concat();
     complete_header(&mut out, count);
@@ -322,7 +324,8 @@ mod tests {
         seen
     }
 
-    /// Only a long window finds the repeated value.
+    /// Checks that compaction splits a batch that becomes too large when recompressed. The original
+    /// is smaller because it was compressed with a window long enough to find the repeated value.
     #[test]
     fn batch_that_we_compress_worse_than_its_client_is_split() {
         let mut state = 1_u64;

@@ -60,32 +60,34 @@ const TIMES_TAG: u64 = 10_001;
 const SUMS_TAG: u64 = 10_070;
 const SIZE_TAG: u64 = 10_071;
 
-/// Stands before the id of the cluster. It is not UTF-8, and each release skips only the bytes that
-/// it knows. So an older one refuses the file, and drops no conditions and no users.
+/// Invalid UTF-8 bytes that are prefixed to the cluster ID in a snapshot. They make older releases
+/// reject the snapshot, instead of silently dropping its conditional-append settings or users.
 const BARRIER: [u8; 2] = [255; 2];
 
-/// What a snapshot says of itself.
+/// The metadata in a snapshot's first batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct SnapshotHeader {
     /// Timestamp of the last record that the snapshot covers, in ms.
     pub last_timestamp: i64,
-    /// What Kafka's snapshots say in their names only.
+    /// The log range that the snapshot covers. `None` for Kafka's snapshots, which have their ID
+    /// only in the file name.
     pub place: Option<SnapshotPlace>,
     pub cluster_id: Option<String>,
     pub producers: Option<Vec<u8>>,
-    /// Ends of earlier snapshots, ascending, and when they were made, in ms.
+    /// The end offset and creation time (in milliseconds) of earlier snapshots, oldest first.
     pub earlier: Vec<(Offset, i64)>,
-    /// The first tombstone that can expire; `i64::MAX` if there is none. `None`: unknown.
+    /// The offset of the first tombstone that can expire, or `i64::MAX` if there is no such
+    /// tombstone. `None` if the header does not record this.
     pub first_tombstone: Option<Offset>,
-    /// No tombstone at or after this offset was removed. `None`: unknown.
+    /// The offset from which compaction has kept all tombstones, or `None` if unknown.
     pub tombstones_from: Option<Offset>,
     pub voters: Option<LoggedVoters>,
     pub state: Option<SavedState>,
     pub history: Option<HistoryId>,
 }
 
-/// What a snapshot covers.
+/// The log range that a snapshot covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct SnapshotPlace {
@@ -94,20 +96,22 @@ pub struct SnapshotPlace {
     pub readable_from: Offset,
 }
 
-/// What stands at the end of a snapshot.
+/// The indexes and checksums in a snapshot's last batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct SnapshotFooter {
-    /// Offsets of some batches, ascending, and their positions in the file.
+    /// A sparse index from batch offset to file position, in ascending order.
     pub index: Vec<(Offset, u64)>,
-    /// Offsets, ascending, and the largest timestamp before each.
+    /// The time index, sorted by offset. Each entry holds an offset and the largest timestamp of
+    /// the records before it.
     pub times: Vec<(Offset, i64)>,
-    /// For each part of the file, the wrapping sum of [`place_sum`]. Older files have none.
+    /// Checksums of the batches' offsets and epochs, each a wrapping sum of [`place_sum`]. There is
+    /// one for the header, one per index interval and one for the footer. Empty in older files.
     pub sums: Vec<u32>,
 }
 
-/// The checksum of a batch's offset and epoch. Both lie outside its CRC, and in a snapshot they do
-/// not follow from the batch before.
+/// Returns a checksum of a batch's base offset and epoch. The batch CRC covers neither field, and a
+/// snapshot has offset gaps, so they cannot be verified against the previous batch.
 #[doc(hidden)]
 pub fn place_sum(base: Offset, epoch: Epoch) -> u32 {
     let mut place = [0; 12];
@@ -163,7 +167,7 @@ fn push(builder: &mut BatchBuilder, timestamp: i64, kind: i16, value: &[u8]) {
     });
 }
 
-/// The first batch, at offset 0.
+/// Encodes a snapshot's header batch, at offset 0.
 #[doc(hidden)]
 pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     let mut tags = Vec::new();
@@ -241,7 +245,7 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     builder.build()
 }
 
-/// The last batch, at `base`.
+/// Encodes a snapshot's footer batch, at offset `base`.
 #[doc(hidden)]
 pub fn snapshot_footer(
     footer: &SnapshotFooter,
@@ -269,7 +273,7 @@ pub fn snapshot_footer(
     build(size)
 }
 
-/// The tagged fields at the end of a record.
+/// Calls `see` for each tagged field in `value`.
 fn take_tags(mut value: &[u8], mut see: impl FnMut(u64, &[u8]) -> Option<()>) -> Option<()> {
     for _ in 0..take_unsigned(&mut value)? {
         let tag = take_unsigned(&mut value)?;
@@ -282,7 +286,7 @@ fn take_tags(mut value: &[u8], mut see: impl FnMut(u64, &[u8]) -> Option<()>) ->
 }
 
 impl SnapshotHeader {
-    /// `None` if this is not the first batch of a snapshot.
+    /// Decodes a snapshot header. Returns `None` for any other batch.
     #[doc(hidden)]
     pub fn decode(batch: &[u8]) -> Option<Self> {
         let value = first_value(batch, SNAPSHOT_HEADER)?;
@@ -354,7 +358,8 @@ fn take_place(mut field: &[u8]) -> Option<SnapshotPlace> {
 }
 
 impl SnapshotFooter {
-    /// `None` if this is not the last batch of a snapshot. Kafka's have no index.
+    /// Decodes a snapshot footer, whose index is empty in Kafka's files. Returns `None` for any
+    /// other batch.
     #[doc(hidden)]
     pub fn decode(batch: &[u8]) -> Option<Self> {
         let value = first_value(batch, SNAPSHOT_FOOTER)?;
@@ -374,7 +379,7 @@ impl SnapshotFooter {
         Some(footer)
     }
 
-    /// Size of the batch that these bytes end with, if a file with an index ends with them.
+    /// Returns the footer's size from the last five bytes of a snapshot, if they encode one.
     #[doc(hidden)]
     pub fn size_at_end(last_bytes: [u8; 5]) -> Option<u64> {
         let [a, b, c, d, headers] = last_bytes;
@@ -406,7 +411,8 @@ mod tests {
         }
     }
 
-    /// Conformance 299.
+    /// Conformance 299. A snapshot header round-trips with its voters. A header without Quorate's
+    /// extra fields has Kafka's format.
     #[test]
     fn header_comes_back_and_kafkas_is_read() {
         let batch = snapshot_header(&header(), Epoch(4));

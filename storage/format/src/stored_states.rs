@@ -14,15 +14,18 @@ use bytes::{Buf, BufMut};
 
 const VERSION: i16 = 1;
 
-/// The first byte of the second part, in a log that has had settings for conditions.
+/// The tag byte that precedes the conditional-append settings in the serialized form of the state
+/// derived from the log.
 #[doc(hidden)]
 pub const HAS_CONDITIONS: u8 = 255;
 
-/// The first byte of the second part, in a log that has users and rules.
+/// The tag byte that precedes the users and ACL rules in the serialized form of the state derived
+/// from the log.
 #[doc(hidden)]
 pub const HAS_ACCESS: u8 = 253;
 
-/// The envelope with both parts.
+/// Wraps the serialized state derived from the log in a checksummed envelope. `first` is the part
+/// that release 0.2.0 understands, and `second` holds later additions.
 #[doc(hidden)]
 pub fn join_states(first: &[u8], second: &[u8]) -> Vec<u8> {
     let mut content = vec![0; 4];
@@ -35,7 +38,8 @@ pub fn join_states(first: &[u8], second: &[u8]) -> Vec<u8> {
     content
 }
 
-/// Both parts of an envelope. Any other content is a first part, whose own checksum judges it.
+/// Splits the output of [`join_states`] into its two parts. If `content` is not a valid envelope,
+/// returns all of it as the first part, which carries its own checksum.
 #[doc(hidden)]
 pub fn split_states(content: &[u8]) -> (&[u8], Option<&[u8]>) {
     let split = || {

@@ -1,8 +1,8 @@
 //! Kafka's variable-length integers: 7 bits per byte, low bits first, the high bit says that more
 //! follow. Signed ones are zigzag: 0, -1, 1, -2, ... become 0, 1, 2, 3, ...
 
-/// Takes an unsigned number of up to 64 bits from the front of `bytes`. `None` if it is cut off or
-/// has more bits than fit.
+/// Reads an unsigned varint and advances `bytes`. Returns `None` if the varint is truncated or
+/// exceeds 64 bits.
 pub(crate) fn take_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     // Nearly every number in a record is this small.
     if let Some((&byte, rest)) = bytes.split_first()
@@ -26,13 +26,13 @@ pub(crate) fn take_unsigned(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// Takes a zigzag number of up to 64 bits.
+/// Reads a zigzag-encoded varint of up to 64 bits and advances `bytes`.
 pub(crate) fn take_i64(bytes: &mut &[u8]) -> Option<i64> {
     let raw = take_unsigned(bytes)?;
     Some((raw >> 1).cast_signed() ^ -(raw & 1).cast_signed())
 }
 
-/// Takes a zigzag number of up to 32 bits.
+/// Reads a zigzag-encoded varint of up to 32 bits and advances `bytes`.
 pub(crate) fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
     let mut rest = *bytes;
     let value = i32::try_from(take_i64(&mut rest)?).ok()?;
@@ -54,7 +54,7 @@ pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
     put_unsigned(out, zigzag(value));
 }
 
-/// The number of bytes that [`put_signed`] appends.
+/// Returns the number of bytes that [`put_signed`] appends.
 pub(crate) fn signed_bytes(value: i64) -> usize {
     (zigzag(value) | 1).ilog2() as usize / 7 + 1
 }

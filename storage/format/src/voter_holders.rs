@@ -24,7 +24,8 @@ struct JsonVoter {
     start: u64,
 }
 
-/// The file's content for the data directory `own`.
+/// Encodes the `quorate-voters` file, which maps each voter ID to its data directory. `own`
+/// identifies the directory that stores the file.
 #[must_use]
 pub fn encode_voter_holders(own: DirectoryId, holders: &[Holder]) -> Vec<u8> {
     let voters = holders.iter().map(|holder| JsonVoter {
@@ -42,10 +43,10 @@ pub fn encode_voter_holders(own: DirectoryId, holders: &[Holder]) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Reads the holders. None if the file was written for another data directory than `own`.
+/// Decodes a `quorate-voters` file. The list is empty if a directory other than `own` wrote it.
 ///
 /// # Errors
-/// If the content is not whole, or the version is not 0.
+/// Fails if the content is malformed or its version is not 0.
 pub fn decode_voter_holders(
     own: DirectoryId,
     bytes: &[u8],

@@ -34,9 +34,9 @@ const POLICY_TAG: u64 = 10_003;
 /// A listener of a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterListener {
-    /// Its name, in capitals.
+    /// The listener name, in upper case.
     pub name: String,
-    /// Where it is reached.
+    /// The listener's host and port.
     pub endpoint: Endpoint,
 }
 
@@ -45,9 +45,9 @@ pub struct VoterListener {
 pub struct LoggedVoter {
     /// The voter and its data directory.
     pub key: ReplicaKey,
-    /// Its controller listeners; the default one is the first.
+    /// The voter's controller listeners; the default one is the first.
     pub listeners: Vec<VoterListener>,
-    /// The least and the greatest kraft.version that it supports.
+    /// The minimum and maximum `kraft.version` that the voter supports.
     pub versions: (i16, i16),
 }
 
@@ -56,18 +56,19 @@ pub struct LoggedVoter {
 pub struct LoggedVoters {
     /// The voters, in the order in which they are shown.
     pub voters: Vec<LoggedVoter>,
-    /// The voters at the end of a reassignment; empty if there is none.
+    /// The target voter set of the reassignment in progress. Empty if there is no reassignment.
     pub target: Vec<ReplicaKey>,
-    /// The voters before it.
+    /// The voters at the start of the current reassignment.
     pub original: Vec<ReplicaKey>,
-    /// The id of the cluster, if the record says it.
+    /// The cluster ID, if the record includes one.
     pub cluster_id: Option<String>,
-    /// How much of the log is kept. `None`: as before.
+    /// The cleanup policy, or `None` to leave it unchanged.
     pub policy: Option<CleanupPolicy>,
 }
 
 impl LoggedVoters {
-    /// The policy of a quorum with fixed voters, which a restore gives it. Only snapshots hold it.
+    /// Creates a record with a cleanup policy but no voters, for snapshots of a restored quorum
+    /// with static voters.
     #[doc(hidden)]
     pub fn only_policy(policy: CleanupPolicy) -> Self {
         Self {
@@ -76,7 +77,7 @@ impl LoggedVoters {
         }
     }
 
-    /// Whether this says only the policy, and the configuration names the voters.
+    /// Returns whether the record has a cleanup policy but no voters.
     #[doc(hidden)]
     #[must_use]
     pub fn is_only_policy(&self) -> bool {
@@ -84,8 +85,8 @@ impl LoggedVoters {
     }
 }
 
-/// The control batch that makes these the voters. `begins`: it is the log's first, which also sets
-/// the kraft.version to 1. The Voters record is then the second of the batch. `timestamp` in ms.
+/// Builds the control batch for a voter set. If `begins` is set, a record that sets `kraft.version`
+/// to 1 comes first. `timestamp` is in milliseconds.
 #[must_use]
 pub fn voters_batch(
     base_offset: Offset,
@@ -171,7 +172,7 @@ fn put_key(out: &mut Vec<u8>, key: ReplicaKey) {
     out.extend_from_slice(&key.directory_id.0);
 }
 
-/// The voters that a control record names; `None` if it is another one, or malformed.
+/// Decodes a Voters record. Returns `None` for other or malformed records.
 #[must_use]
 pub fn decode_voters(record: &Record<'_>) -> Option<LoggedVoters> {
     let key = record.key.unwrap_or_default();
@@ -262,8 +263,8 @@ mod tests {
     use super::*;
     use crate::{BatchHeader, records};
 
-    /// A label and a batch in hex on each line. Kafka 4.4.0 wrote those without a reassignment and
-    /// read the others.
+    /// Reference Voters batches, one per line as a label and hex bytes. Kafka 4.4.0 wrote the
+    /// batches without reassignment fields, and was able to read the others.
     const GOLDEN: &str = include_str!("../testdata/voters-records.txt");
 
     fn golden() -> impl Iterator<Item = (&'static str, Vec<u8>)> {
@@ -296,7 +297,7 @@ mod tests {
         assert_eq!(seen, 7);
     }
 
-    /// Conformance 262.
+    /// Conformance 262. A decoded Voters record has a reassignment's target and original voters.
     #[test]
     fn reassignment_names_its_target_and_the_voters_before_it() {
         let (_, batch) = golden()

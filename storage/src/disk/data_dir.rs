@@ -1,5 +1,4 @@
-//! Before a directory is used: can its file system hold a log, and does nobody else use it? Real
-//! files only; the simulator has no say here.
+//! Checks that a real directory's file system can hold a log, and locks it against other processes.
 
 use crate::disk::found;
 use crate::disk::replace::is_no_room;
@@ -19,7 +18,7 @@ const LOCK_NAME: &str = ".lock";
 /// A directory that can hold a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataDir {
-    /// What direct I/O must be aligned to, in bytes, as the kernel says; at most [`BLOCK_BYTES`].
+    /// The direct I/O alignment reported by the kernel, at most [`BLOCK_BYTES`].
     pub alignment: u32,
     /// Kind of file system.
     pub fs_kind: FsKind,
@@ -28,37 +27,37 @@ pub struct DataDir {
 /// Kind of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FsKind {
-    /// ext2, ext3 or ext4: they share a number.
+    /// ext2, ext3 or ext4, which share a magic number.
     Ext4,
     /// XFS.
     Xfs,
     /// F2FS.
     F2fs,
-    /// btrfs, durable for us only without copy-on-write.
+    /// btrfs, which is accepted as durable only with copy-on-write disabled.
     Btrfs,
-    /// In memory.
+    /// tmpfs, an in-memory file system.
     Tmpfs,
-    /// In memory.
+    /// ramfs, an in-memory file system.
     Ramfs,
     /// A layer over another file system, as in a container.
     Overlay,
-    /// Over the network.
+    /// NFS, a network file system.
     Nfs,
-    /// In user space.
+    /// A FUSE (user-space) file system.
     Fuse,
     /// ZFS.
     Zfs,
     /// bcachefs.
     Bcachefs,
-    /// Another, by the number that statfs gives.
+    /// Any other file system, identified by its `statfs` magic number.
     Other(u64),
 }
 
 impl FsKind {
-    /// The kind of file system that `dir` is on.
+    /// Returns the kind of file system that `dir` is on.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     #[doc(hidden)]
     pub fn of_dir(dir: &Path) -> io::Result<Self> {
         let stat = retry_on_intr(|| rustix::fs::statfs(dir))?;
@@ -83,7 +82,7 @@ impl FsKind {
         }
     }
 
-    /// Whether a completed flush there is durable, and an overwritten block torn at most by sector.
+    /// Returns whether the file system is known to honour flushes and overwrite sectors atomically.
     fn is_durable(self) -> bool {
         matches!(self, Self::Ext4 | Self::Xfs | Self::F2fs | Self::Btrfs)
     }
@@ -111,7 +110,7 @@ impl fmt::Display for FsKind {
 /// Why a directory can't hold a log. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// The file system is not known to keep what it flushed.
+    /// The file system is not known to keep data durable after an fsync.
     #[error(
         "{} is on file system {kind}, which is not known to keep data after an fsync{}. Use a \
          directory on ext4, xfs or f2fs. To accept the risk, set log.dirs.any.file.system=true",
@@ -120,7 +119,7 @@ pub enum DataDirError {
     NotDurable {
         /// The directory.
         dir: PathBuf,
-        /// Its file system.
+        /// The directory's file system.
         kind: FsKind,
     },
     /// btrfs with copy-on-write.
@@ -142,7 +141,7 @@ pub enum DataDirError {
     NoDirectIo {
         /// The directory.
         dir: PathBuf,
-        /// Its file system.
+        /// The directory's file system.
         kind: FsKind,
     },
     /// Direct I/O needs larger blocks than the log writes.
@@ -154,27 +153,26 @@ pub enum DataDirError {
     Alignment {
         /// The directory.
         dir: PathBuf,
-        /// What the kernel asks for.
+        /// The alignment that the kernel requires, in bytes.
         alignment: u32,
     },
-    /// Something failed while trying.
+    /// An I/O error occurred while probing the directory.
     #[error("cannot {what} in {}: {source}", dir.display())]
     Io {
         /// The directory.
         dir: PathBuf,
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// What the file system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// Checks that `dir` can hold a log: a durable kind of file system, direct I/O in blocks of at most
-/// 4096 bytes, and a probe file that can be written and flushed that way. The probe is removed
-/// again. On a full disk nothing is tried: whoever writes next says how much room it needs.
+/// Checks that `dir` is on a durable file system that supports direct I/O in 4096-byte blocks,
+/// using a temporary probe file. A full disk is not an error here; the next write reports it.
 ///
 /// # Errors
-/// The first thing that is missing, by name.
+/// Returns the first unmet requirement.
 pub fn check_data_dir(dir: &Path) -> Result<DataDir, DataDirError> {
     let failed = |what| {
         move |source| DataDirError::Io {
@@ -242,13 +240,13 @@ fn probe(dir: &Path, path: &Path, kind: FsKind) -> Result<u32, DataDirError> {
     Ok(alignment)
 }
 
-/// Whether direct I/O with this alignment can write the blocks of the log.
+/// Returns whether direct I/O with this alignment can write the blocks of the log.
 pub(super) fn fits_blocks(alignment: u32) -> bool {
     BLOCK_BYTES.is_multiple_of(alignment as usize)
 }
 
-/// The larger of what memory and positions must be aligned to; 0 without direct I/O. Where the
-/// kernel does not say (btrfs), whole blocks, which are about to be tried.
+/// Returns the direct I/O alignment for buffers and positions, or 0 if unsupported. Assumes one
+/// block if the kernel does not report it, as on btrfs.
 pub(super) fn direct_alignment(file: &File) -> io::Result<u32> {
     let wanted = StatxFlags::DIOALIGN;
     let stat = rustix::fs::statx(file, "", AtFlags::EMPTY_PATH, wanted)?;
@@ -269,14 +267,14 @@ fn is_copy_on_write(file: &File) -> bool {
     }
 }
 
-/// The right to use a directory, until it is dropped or the process ends.
+/// An exclusive directory lock, released on drop or process exit.
 #[derive(Debug)]
 pub struct DirLock {
     file: OwnedFd,
 }
 
 impl Drop for DirLock {
-    /// A child process has a copy of the descriptor until its `exec`. That would keep the lock.
+    /// Unlocks explicitly, because a forked child would otherwise hold the lock until its `exec`.
     fn drop(&mut self) {
         let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
     }
@@ -285,7 +283,7 @@ impl Drop for DirLock {
 /// Why a directory could not be locked.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Another process has it.
+    /// Another process holds the lock.
     #[error(
         "{} is in use by another process, which locks {}. Stop that process, or correct log.dirs",
         dir.display(), dir.join(LOCK_NAME).display()
@@ -294,31 +292,31 @@ pub enum LockError {
         /// The directory.
         dir: PathBuf,
     },
-    /// Another process has the folder that holds the log, by the way of another data directory.
+    /// Another process has locked the same log through a different data directory.
     #[error(
         "{} is in use by another process: two data directories contain the same log. Correct the \
          mount or the symbolic link",
         dir.display()
     )]
     LogInUse {
-        /// The folder.
+        /// The directory.
         dir: PathBuf,
     },
-    /// The lock file or the folder could not be opened or locked.
+    /// The lock file or the directory could not be opened or locked.
     #[error("cannot lock {}: {source}", path.display())]
     Io {
-        /// The lock file or the folder.
+        /// The lock file or the directory.
         path: PathBuf,
-        /// What the file system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// Locks `dir` for this process. The kernel holds the lock, so it is gone with its holder however
-/// that ends; what is in the file `.lock` never matters.
+/// Locks `dir` with `flock` on its `.lock` file, so the lock ends with the process. The file's
+/// content is irrelevant.
 ///
 /// # Errors
-/// `InUse` at once if another process has it.
+/// Returns `InUse` immediately if the lock is held.
 pub fn lock_dir(dir: &Path) -> Result<DirLock, LockError> {
     let path = dir.join(LOCK_NAME);
     let mut options = OpenOptions::new();
@@ -331,11 +329,10 @@ pub fn lock_dir(dir: &Path) -> Result<DirLock, LockError> {
     lock(file, &path, LockError::InUse { dir })
 }
 
-/// Locks the folder that holds the log, which another data directory may lead to as well. It needs
-/// no file: the lock is on the folder itself.
+/// Locks the log directory itself, in case several data directories lead to it.
 ///
 /// # Errors
-/// `LogInUse` at once if another process has it.
+/// Returns `LogInUse` immediately if the lock is held.
 pub fn lock_log_dir(dir: &Path) -> Result<DirLock, LockError> {
     let path = dir.to_path_buf();
     match File::open(dir) {

@@ -1,4 +1,5 @@
-//! One mutex for each directory, so that a hung disk holds up no other node of the process.
+//! A mutex keyed by directory, so that one hung disk does not block other nodes in the same
+//! process.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};

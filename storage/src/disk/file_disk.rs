@@ -13,13 +13,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// What a file system without O_DIRECT says.
+/// The error from `open` when the file system does not support `O_DIRECT`.
 const NO_DIRECT: Option<Errno> = Some(Errno::INVAL);
 
-/// Other users get no access to a new file. The umask decides about the group.
+/// The mode of new files: no access for other users, and group access subject to the umask.
 pub(crate) const FILE_MODE: u32 = 0o660;
 
-/// The operating system's files.
+/// The [`Disk`] backed by the real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileDisk;
 
@@ -30,7 +30,7 @@ pub struct LogFile {
 }
 
 impl LogFile {
-    /// The descriptor, for whoever writes through a ring. It stays open as long as any clone of it.
+    /// Returns the shared file descriptor, for I/O through a ring.
     #[must_use]
     pub fn fd(&self) -> &Arc<OwnedFd> {
         &self.fd
@@ -126,7 +126,7 @@ impl Disk for FileDisk {
     }
 }
 
-/// Returns whether the file system can do it.
+/// Calls `fallocate` and returns whether the file system supports it.
 fn fallocate(fd: &OwnedFd, flags: FallocateFlags, bytes: u64) -> io::Result<bool> {
     match retry_on_intr(|| rustix::fs::fallocate(fd, flags, 0, bytes)) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(false),

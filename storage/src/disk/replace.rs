@@ -5,11 +5,11 @@ use crate::segment::TEMPORARY_SUFFIX;
 use std::io;
 use std::path::Path;
 
-/// Replaces the file at `path`. After a crash it has the old or the new content, never a mixture.
-/// `write` makes a temporary file and fsyncs it, as [`write_synced`] does.
+/// Atomically replaces the file at `path`, so that a crash leaves either the old or the new
+/// content. `write` must create and fsync the given temporary file, as [`write_synced`] does.
 ///
 /// # Errors
-/// What the file system says. The old file is untouched if `write` has failed.
+/// Returns any I/O error. The old file is untouched if `write` fails.
 #[doc(hidden)]
 pub fn replace_file<D: Disk>(
     disk: &D,
@@ -27,7 +27,7 @@ pub fn replace_file<D: Disk>(
 /// Makes a file with this content, and fsyncs it.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 #[doc(hidden)]
 pub fn write_synced<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Result<()> {
     let write = || {
@@ -43,8 +43,8 @@ pub fn write_synced<D: Disk>(disk: &D, path: &Path, content: &[u8]) -> io::Resul
     written
 }
 
-/// Whether a call failed because there is no room: on the file system, for this user, or for this
-/// process (RLIMIT_FSIZE).
+/// Returns whether `error` means a full disk, an exceeded quota or the file size limit
+/// (`RLIMIT_FSIZE`).
 #[must_use]
 pub fn is_no_room(error: &io::Error) -> bool {
     matches!(

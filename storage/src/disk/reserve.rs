@@ -1,10 +1,8 @@
-//! Room that is kept back for the small files: on a disk that others have filled, a vote and the
-//! start of an epoch still become durable.
+//! Reserves disk space for state files, so that votes and new epochs can be stored on a full disk.
 //!
-//! The reserve is a file. Where a small file finds no room, the reserve is removed, the file is
-//! written, and the reserve is made again, as large as there is room for. So a node goes on voting
-//! on a full disk until somebody takes that room away in between, and then as soon as there is room
-//! again. If the reserve is gone, a small file takes the room of the next snapshot.
+//! When a write runs out of space, the reserve file is deleted, the write is retried, and the
+//! reserve is recreated as large as possible. Voting stalls only if another process takes the freed
+//! space. If the reserve is gone, the space reserved for the next snapshot is used.
 
 use crate::disk::dir_mutex::{DirGuard, DirMutex};
 use crate::disk::replace::{is_no_room, replace_file, write_synced};
@@ -13,34 +11,34 @@ use crate::segment::BLOCK_BYTES;
 use std::io;
 use std::path::Path;
 
-/// Name of the reserve.
+/// The file that reserves disk space for state files.
 pub(crate) const RESERVE_NAME: &str = "space.reserve";
 
-/// Name of the room for the next snapshot.
+/// The file that reserves disk space for the next snapshot.
 pub(crate) const SNAPSHOT_ROOM_NAME: &str = "snapshot.reserve.tmp";
 
-/// Size of the reserve. A small file takes a block or two, its name may take one more; file
-/// systems that never write in place (btrfs) need several times as much for a moment.
+/// The length of the file that reserves disk space for state files. A state file and its directory
+/// entry need up to three blocks, but copy-on-write file systems (btrfs) briefly need several times
+/// that.
 pub(crate) const RESERVE_BYTES: usize = 64 * 1024;
 
-/// The reserve also keeps blocks after its end, up to this size. XFS creates no file unless a few
-/// hundred KiB are free.
+/// The total space allocated to the `space.reserve` file, including blocks past its end. XFS cannot
+/// create a file unless a few hundred KiB are free.
 const ALLOCATED_BYTES: u64 = 1 << 20;
 
-/// Held by whoever needs the room of the reserve, or all that there is: threads that write votes
-/// and segments side by side would take it from each other.
+/// The per-directory lock that stops threads writing votes and segments from racing for the last
+/// free space.
 static ROOM: DirMutex = DirMutex::new();
 
-/// Waits until nobody else is after the last room.
+/// Acquires the lock on the reserved disk space of `dir`.
 pub(crate) fn lock(dir: &Path) -> DirGuard<'_> {
     ROOM.lock(dir)
 }
 
-/// Replaces the file `name` in `dir` by `content`. On a full disk it takes the room that was kept
-/// back for that.
+/// Atomically replaces the file `name`, using reserved space if the disk is full.
 ///
 /// # Errors
-/// As [`replace_file`]. The old file is untouched if there is no room.
+/// See [`replace_file`]. The old file is untouched if space runs out.
 pub(crate) fn write_file_atomically<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -70,9 +68,8 @@ pub(crate) fn write_file_atomically<D: Disk>(
     Ok(())
 }
 
-/// Overwrites the file `name` in `dir` with `content`, which is as long and fits into one sector.
-/// That needs no new room. Returns the file, which is not flushed. If there is no such file yet, it
-/// is made durably.
+/// Overwrites a file in place, which needs no free space, and returns it unflushed. `content` must
+/// have the same length and fit in one sector. A missing file is created durably instead.
 pub(crate) fn overwrite_file<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -87,11 +84,10 @@ pub(crate) fn overwrite_file<D: Disk>(
     Ok(file)
 }
 
-/// Makes the reserve, if it is not there as a whole.
+/// Creates the file that reserves disk space for state files, or restores it to full size.
 ///
 /// # Errors
-/// What the file system says; `StorageFull` if there is no room for it. It is then as large as
-/// there is room for.
+/// Returns any I/O error. After `StorageFull`, the file is as large as would fit.
 pub(crate) fn make<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
     let path = dir.join(RESERVE_NAME);
     if found(disk.file_bytes(&path))? != Some(RESERVE_BYTES as u64) {
@@ -117,7 +113,7 @@ fn write_largest<D: Disk>(disk: &D, path: &Path) -> io::Result<()> {
     made
 }
 
-/// Not random and not zeros: some file systems and disks store neither zeros nor repetitions.
+/// Writes pseudo-random bytes, because some file systems and disks compress zeros and repetitions.
 fn write<D: Disk>(disk: &D, path: &Path, bytes: usize) -> io::Result<()> {
     let file = disk.open(path, OpenMode::Create)?;
     let mut word = 1_u64;
@@ -130,10 +126,10 @@ fn write<D: Disk>(disk: &D, path: &Path, bytes: usize) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Gives the room of the reserve back. Whether there was any.
+/// Frees the reserved disk space by deleting `space.reserve`. Returns whether the file existed.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 pub(crate) fn release<D: Disk>(disk: &D, dir: &Path) -> io::Result<bool> {
     Ok(found(disk.remove(&dir.join(RESERVE_NAME)))?.is_some())
 }

@@ -36,44 +36,45 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
-/// What a crash leaves open of one change that was not flushed.
+/// An unflushed change that a simulated crash may keep or lose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsettled {
     /// A creation, a renaming or a removal in a directory.
     Entry,
     /// The length of a file.
     Length {
-        /// Tells files apart.
+        /// The file's inode number.
         file: u64,
     },
-    /// A sector of a write, where it differs from what is there.
+    /// A sector of a write that differs from the durable content.
     Sector {
-        /// Tells files apart.
+        /// The file's inode number.
         file: u64,
-        /// Tells the writes to one file apart.
+        /// The write's index among the file's pending changes.
         write: usize,
     },
 }
 
-/// In which order a crash keeps the changes of a directory.
+/// The ordering guarantee for unflushed directory changes in a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryOrder {
-    /// None without all before it.
+    /// A change survives only if all earlier changes do.
     Journal,
-    /// None without those before it that concern one of its names.
+    /// A change survives only if earlier changes to the same names do.
     Any,
 }
 
-/// What a crash may do.
+/// The atomicity and ordering rules of a simulated crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashRules {
-    /// What a disk writes as a whole, in bytes: 512 or 4096.
+    /// The atomic write size in bytes: 512 or 4096.
     pub sector_bytes: usize,
-    /// How directories come back.
+    /// The ordering guarantee for directory changes.
     pub entries: EntryOrder,
 }
 
-/// The disk. Cloning gives another handle of the same disk; [`SimDisk::duplicate`] a second disk.
+/// An in-memory disk with fault injection. Clones share state; [`SimDisk::duplicate`] makes an
+/// independent copy.
 #[derive(Clone, Default)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
@@ -84,12 +85,12 @@ pub struct SimFile {
     disk: SimDisk,
     inode: u64,
     is_direct: bool,
-    /// Crashes of the disk when the file was opened.
+    /// The disk's crash count when the file was opened.
     life: u64,
 }
 
 impl SimDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -99,7 +100,7 @@ impl SimDisk {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A second disk with the same content, pending changes and counters.
+    /// Returns an independent copy, including pending changes and counters.
     #[must_use]
     pub fn duplicate(&self) -> Self {
         let state = self.state().clone();
@@ -108,20 +109,20 @@ impl SimDisk {
         }
     }
 
-    /// Operations so far that changed something, flushes included. Never goes back.
+    /// Returns the total number of mutating operations, including flushes.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.state().operations
     }
 
-    /// Stops the disk after operation number `operation` (counted as [`SimDisk::operations`] does):
-    /// every later one fails. The first of them may still have an effect, as one that a crash
-    /// interrupted. Lasts until [`SimDisk::crash`].
+    /// Makes all operations fail after operation number `operation`, as counted by
+    /// [`SimDisk::operations`]. The first failing operation may still take effect, as if a crash
+    /// had interrupted it. The failures last until [`SimDisk::crash`] is called.
     pub fn crash_after(&self, operation: u64) {
         self.state().crash_after = Some(operation);
     }
 
-    /// Whether operations fail because of [`SimDisk::crash_after`].
+    /// Returns whether operations fail because of [`SimDisk::crash_after`].
     #[must_use]
     pub fn is_crashed(&self) -> bool {
         self.state().is_crashed()
@@ -132,7 +133,7 @@ impl SimDisk {
         self.disturb_flush(nth, FlushFault::InDoubt);
     }
 
-    /// Lets `fault` befall the `nth` flush from now on (1: the next). Flushes of directories count.
+    /// Injects `fault` into the `nth` next file or directory flush, counting from 1.
     pub fn disturb_flush(&self, nth: u64, fault: FlushFault) {
         let mut state = self.state();
         state.faults.flush = Some((state.flushes + nth, fault));
@@ -143,7 +144,7 @@ impl SimDisk {
         self.disturb_write(nth, WriteFault::Fails(kind));
     }
 
-    /// Lets `fault` befall the `nth` write from now on (1: the next).
+    /// Injects `fault` into the `nth` next write, counting from 1.
     pub fn disturb_write(&self, nth: u64, fault: WriteFault) {
         let mut state = self.state();
         state.faults.write = Some((state.writes + nth, fault));
@@ -155,20 +156,20 @@ impl SimDisk {
         state.faults.read = Some((state.reads + nth, kind));
     }
 
-    /// Writes, flushes and reads so far.
+    /// Returns the numbers of writes, flushes and reads so far.
     #[must_use]
     pub fn counts(&self) -> (u64, u64, u64) {
         let state = self.state();
         (state.writes, state.flushes, state.reads)
     }
 
-    /// Gives the disk room for so many bytes, in whole blocks; `None`: for as many as are asked
-    /// for. What is there stays. Without room nothing is created and no write makes a file longer.
+    /// Sets the disk's capacity, or removes the limit. On a full disk, existing data stays but
+    /// files cannot be created or extended.
     pub fn limit_room(&self, bytes: Option<u64>) {
         self.state().faults.room = bytes;
     }
 
-    /// Bytes of room that the files take, in whole blocks.
+    /// Returns the bytes used, with each file rounded up to whole blocks.
     #[must_use]
     pub fn used_room(&self) -> u64 {
         let state = self.state();
@@ -180,10 +181,10 @@ impl SimDisk {
             .sum()
     }
 
-    /// Changes bits of a byte in every image of a file: the disk's own fault, seen by nobody.
+    /// Silently corrupts one byte of a file by XORing it with `mask`.
     ///
     /// # Panics
-    /// If there is no such byte.
+    /// Panics if the byte does not exist.
     pub fn flip(&self, path: &Path, position: usize, mask: u8) {
         let mut state = self.state();
         let inode = state.find(path).expect("the file to be changed");
@@ -196,7 +197,7 @@ impl SimDisk {
     /// Makes the block at `position` unreadable, until it is written as a whole.
     ///
     /// # Panics
-    /// If there is no such file.
+    /// Panics if there is no such file.
     pub fn make_unreadable(&self, path: &Path, position: u64) {
         let mut state = self.state();
         let inode = state.find(path).expect("the file to be damaged");
@@ -204,9 +205,8 @@ impl SimDisk {
         inode.unreadable.insert(position / BLOCK_BYTES as u64);
     }
 
-    /// The power goes and comes back: what was not flushed is kept or lost by chance. Files that
-    /// are open become useless. `random` gives numbers of which every bit counts; if it gives only
-    /// zeros, nothing is kept.
+    /// Simulates a power failure, which randomly keeps or loses unflushed changes and invalidates
+    /// open files. `random` should return uniform bits; all zeros loses every change.
     pub fn crash(&self, random: &mut dyn FnMut() -> u64) {
         let word = random();
         let rules = CrashRules {
@@ -238,14 +238,14 @@ impl SimDisk {
         });
     }
 
-    /// The power goes and comes back: `keep` says what is kept of what was not flushed. It is not
-    /// asked about what `rules` rule out, nor about sectors that differ from nothing.
+    /// Simulates a power failure in which `keep` selects the surviving unflushed changes. It is not
+    /// called for unchanged sectors or for changes that `rules` exclude.
     pub fn crash_keeping(&self, rules: CrashRules, keep: &mut dyn FnMut(Unsettled) -> bool) {
         self.state().crash(rules, keep);
     }
 
-    /// The process died and the disk did not: operations work again and nothing is lost, but what
-    /// was not flushed still is not.
+    /// Simulates a process restart without power loss. Unflushed data stays readable but is still
+    /// not durable.
     pub fn revive(&self) {
         let mut state = self.state();
         state.crash_after = None;
@@ -254,7 +254,7 @@ impl SimDisk {
         }
     }
 
-    /// A second disk with only what is durable now.
+    /// Returns a copy of the disk with only its durable data.
     #[must_use]
     pub fn durable_only(&self) -> Self {
         let disk = self.duplicate();
@@ -262,7 +262,7 @@ impl SimDisk {
         disk
     }
 
-    /// Content of a file as a reader sees it; `None` if there is none.
+    /// Returns the content of a file as a reader sees it; `None` if there is none.
     #[must_use]
     pub fn content(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.state();
@@ -270,10 +270,10 @@ impl SimDisk {
         Some(state.inodes[&inode].live.to_vec())
     }
 
-    /// Changes a file behind the back of everybody, durably: bit rot, or a careless hand.
+    /// Durably edits a file out of band, to simulate bit rot or operator error.
     ///
     /// # Panics
-    /// If there is no such file.
+    /// Panics if the file does not exist.
     pub fn edit(&self, path: &Path, edit: impl FnOnce(&mut Vec<u8>)) {
         let mut state = self.state();
         let inode = state.find(path).expect("the file to be edited");
@@ -285,7 +285,7 @@ impl SimDisk {
         inode.pending.clear();
     }
 
-    /// Puts a file there, durably.
+    /// Durably creates or replaces a file.
     pub fn put(&self, path: &Path, content: &[u8]) {
         let mut state = self.state();
         let inode = state.make_inode();
@@ -387,7 +387,7 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    /// Different for every call, the same in every run.
+    /// Returns a deterministic ID that differs on every call.
     fn unique_id(&self) -> io::Result<[u8; 16]> {
         let mut state = self.state();
         state.check_alive()?;
@@ -399,7 +399,7 @@ impl Disk for SimDisk {
 }
 
 impl SimFile {
-    /// The disk's state, if this file is still open after all crashes.
+    /// Locks the disk state. Fails if the disk has crashed since the file was opened.
     fn state(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.disk.state();
         if state.life != self.life {
@@ -538,7 +538,7 @@ impl fmt::Debug for SimFile {
     }
 }
 
-/// Puts `data` into every image of a file.
+/// Writes `data` into both the readable and the durable content of a file.
 fn overlay_all(inode: &mut Inode, at: usize, data: &[u8]) {
     let data = Bytes::copy_from_slice(data);
     for image in [&mut inode.live, &mut inode.durable] {

@@ -1,5 +1,5 @@
-//! A directory for a quorum that somebody tries out: any file system will do, and what it does not
-//! promise is named. A node that serves for real asks [`check_data_dir`] instead.
+//! A lenient directory check for trial clusters, which warns about missing durability instead of
+//! failing. Production nodes use [`check_data_dir`].
 
 use crate::disk::data_dir::{DataDir, DataDirError, FsKind, check_data_dir};
 use crate::segment::BLOCK_BYTES;
@@ -8,7 +8,7 @@ use rustix::io::retry_on_intr;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why records in a directory are not safe.
+/// A warning that a directory's file system does not guarantee durability.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{} is on {file_system}: after a crash of this machine, acknowledged records may be lost. To \
@@ -17,15 +17,14 @@ use std::path::{Path, PathBuf};
 pub struct OnlyForTrials {
     /// The directory.
     pub dir: PathBuf,
-    /// Its file system, in words.
+    /// A human-readable description of the file system.
     pub file_system: String,
 }
 
-/// Checks `dir` for a quorum that is tried out. Gives what [`check_data_dir`] would, and why that
-/// would refuse it, if it would.
+/// Checks `dir` like [`check_data_dir`], but returns durability problems as a warning.
 ///
 /// # Errors
-/// If files cannot be written there.
+/// Fails if the directory is not writable.
 pub fn check_trial_dir(dir: &Path) -> Result<(DataDir, Option<OnlyForTrials>), DataDirError> {
     let (fs_kind, file_system) = match check_data_dir(dir) {
         Ok(data_dir) => return Ok((data_dir, None)),
@@ -51,11 +50,10 @@ pub fn check_trial_dir(dir: &Path) -> Result<(DataDir, Option<OnlyForTrials>), D
     Ok((data_dir, Some(OnlyForTrials { dir, file_system })))
 }
 
-/// Switches copy-on-write off on btrfs, for all files that `dir` gets from now on. Does nothing on
-/// other file systems.
+/// Disables btrfs copy-on-write for new files in `dir`. Does nothing on other file systems.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 pub fn switch_copy_on_write_off(dir: &Path) -> io::Result<()> {
     if FsKind::of_dir(dir)? != FsKind::Btrfs {
         return Ok(());

@@ -1,7 +1,5 @@
-//! The users and access rules, as the log says them up to some offset.
-//!
-//! Here they are only bytes, in tables of rows with keys. A copy shares its memory with the
-//! original, and a row is found without an allocation.
+//! Users and ACL rules derived from the log, stored as opaque bytes by table, row and key. Clones
+//! are copy-on-write, and lookups do not allocate.
 
 use quorate_format::{AccessEdit, AccessTable};
 use std::collections::BTreeMap;
@@ -9,10 +7,10 @@ use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-/// Stored bytes of an entry besides its three fields.
+/// The encoding overhead of an entry, excluding its row name, key and value.
 const ENTRY_BYTES: usize = 8;
 
-/// About the memory that a change copies: a path of the table, and each entry of its row.
+/// The estimated bytes that one edit copies in the persistent hash map.
 const PATH_MEMORY: u64 = 4096;
 const ENTRY_MEMORY: u64 = 64;
 
@@ -20,7 +18,8 @@ const ENTRY_MEMORY: u64 = 64;
 #[doc(hidden)]
 pub type AccessRow = BTreeMap<Arc<[u8]>, Arc<[u8]>>;
 
-/// Only administrators choose the names, so the hash needs no secret key.
+/// A persistent hash map from row name to row. Only administrators choose the names, so the hasher
+/// needs no protection against hash flooding.
 type Rows = imbl::GenericHashMap<
     Arc<[u8]>,
     Arc<AccessRow>,
@@ -28,18 +27,18 @@ type Rows = imbl::GenericHashMap<
     imbl::shared_ptr::DefaultSharedPtr,
 >;
 
-/// All tables.
+/// The tables of users and ACL rules.
 #[doc(hidden)]
 #[derive(Clone, Default)]
 pub struct AccessTables {
     rows: [Rows; AccessTable::ALL.len()],
     entries: [usize; AccessTable::ALL.len()],
     bytes: usize,
-    /// Rises by the memory that each change takes while an earlier copy exists.
+    /// A running estimate of the bytes duplicated by copy-on-write edits.
     memory_copied: u64,
 }
 
-/// Without the content, which is secret.
+/// Prints only entry counts, because the content is secret.
 impl fmt::Debug for AccessTables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "AccessTables({:?})", self.entries)
@@ -53,7 +52,7 @@ impl PartialEq for AccessTables {
 }
 
 impl AccessTables {
-    /// The space for all tables in the first batch of a snapshot.
+    /// The size limit for all tables, which are stored in a snapshot's first batch.
     pub const BYTES_MAX: usize = 48 << 20;
 
     #[must_use]
@@ -66,7 +65,7 @@ impl AccessTables {
         self.row(table, row)?.get(key).map(|value| &**value)
     }
 
-    /// All rows of a table, sorted by name.
+    /// Returns all rows of a table, sorted by name.
     #[must_use]
     pub fn rows(&self, table: AccessTable) -> Vec<(&[u8], &AccessRow)> {
         let rows = self.rows[table as usize].iter();
@@ -80,19 +79,19 @@ impl AccessTables {
         self.rows[table as usize].len()
     }
 
-    /// The keys in all rows of a table.
+    /// Returns the total number of keys in `table`.
     #[must_use]
     pub fn entry_count(&self, table: AccessTable) -> usize {
         self.entries[table as usize]
     }
 
-    /// The length of [`Self::encode`].
+    /// Returns the encoded size of the tables.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// About the memory that `earlier` does not share.
+    /// Estimates the memory not shared with the clone `earlier`.
     pub(crate) fn memory_beside(&self, earlier: Option<&Self>) -> usize {
         let before = earlier.map_or(0, |earlier| earlier.memory_copied);
         // More than a whole copy is never taken.
@@ -130,7 +129,8 @@ impl AccessTables {
         *entries = *entries + usize::from(value.is_some()) - usize::from(before.is_some());
     }
 
-    /// Applies encoded edits. `None` if one is malformed; those before it are applied.
+    /// Applies encoded edits in order. Stops and returns `None` at the first malformed edit,
+    /// leaving the earlier ones applied.
     pub fn apply_all(&mut self, mut edits: &[u8]) -> Option<()> {
         while !edits.is_empty() {
             self.apply(AccessEdit::take(&mut edits)?);
@@ -138,7 +138,7 @@ impl AccessTables {
         Some(())
     }
 
-    /// The edits that make these tables of empty ones.
+    /// Encodes the tables as the edits that rebuild them from scratch.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.bytes);
@@ -158,7 +158,8 @@ impl AccessTables {
         out
     }
 
-    /// Reads the bytes of [`Self::encode`].
+    /// Decodes tables that were serialized by [`Self::encode`]. Returns `None` if they are
+    /// malformed.
     #[must_use]
     pub fn decode(edits: &[u8]) -> Option<Self> {
         let mut tables = Self::default();

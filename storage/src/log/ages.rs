@@ -24,10 +24,11 @@ const VERSION: u32 = 1;
 const MARKS_MAX: usize = 1024;
 const BYTES_MAX: usize = 64 * 1024;
 
-/// An age is too low by at most this part of the age that is asked for.
+/// The number of sampling intervals per retention period. A record's age is underestimated by at
+/// most one interval.
 const RESOLUTION: u64 = 64;
 
-/// A rising offset, and the running time in ms at which it had each value.
+/// Samples of an increasing offset over the node's cumulative uptime, in milliseconds.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Timeline {
@@ -35,7 +36,10 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// The offset is `offset` at `now_ms`. `age_ms`: the age that will be asked for.
+    /// Records that `offset` was reached at `now_ms`.
+    ///
+    /// `age_ms` is the age that the caller will pass to [`Self::older_than`]. Samples that such a
+    /// query does not need are dropped.
     pub fn note(&mut self, offset: Offset, now_ms: u64, age_ms: u64) {
         if offset <= self.newest() {
             return;
@@ -50,14 +54,14 @@ impl Timeline {
         self.marks.push((offset, now_ms));
     }
 
-    /// The value that the offset has had for at least `age_ms`.
+    /// Returns the highest sampled offset that was reached at least `age_ms` ago.
     #[must_use]
     pub fn older_than(&self, now_ms: u64, age_ms: u64) -> Offset {
         let last = self.count_older(now_ms, age_ms).checked_sub(1);
         last.map_or(Offset(0), |at| self.marks[at].0)
     }
 
-    /// The latest value of the offset.
+    /// Returns the most recently recorded offset.
     #[must_use]
     pub fn newest(&self) -> Offset {
         self.marks.last().map_or(Offset(0), |(offset, _)| *offset)
@@ -69,21 +73,24 @@ impl Timeline {
     }
 }
 
-/// How long ago offsets were committed and compacted, in running time.
+/// Tracks how long ago offsets were committed and compacted, measured in node uptime instead of
+/// wall-clock time.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Ages {
-    /// The time for which the node has run, over all its starts.
+    /// The node's cumulative uptime across restarts.
     pub running_ms: u64,
-    /// The end of the committed records.
+    /// Samples of the committed end offset over time.
     pub committed: Timeline,
-    /// The offset before which all voters serve only compacted records.
+    /// Samples of compaction progress over time. Each is an offset below which all voters serve
+    /// only compacted records.
     pub compacted: Timeline,
 }
 
 impl Ages {
-    /// Reads the file, for a log that ends at `log_end`. Without a sound file all ages are zero.
+    /// Reads `quorate-ages`, dropping samples past `log_end`. If the file is missing or corrupt,
+    /// all ages are zero.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path, log_end: Offset) -> Self {
         let content = read_file(disk, &dir.join(AGES_NAME), BYTES_MAX).unwrap_or_default();
         let mut ages = Self::decode(&content).unwrap_or_default();
@@ -93,7 +100,7 @@ impl Ages {
         ages
     }
 
-    /// Replaces the file, durably.
+    /// Atomically and durably writes the `quorate-ages` file.
     pub(crate) fn write<D: Disk>(&self, disk: &D, dir: &Path) -> io::Result<()> {
         write_file_atomically(disk, dir, AGES_NAME, &self.encode())
     }

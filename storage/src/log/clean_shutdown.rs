@@ -1,14 +1,13 @@
-//! The marker of a clean stop, `.quorate_cleanshutdown`: where the log ended and what it was made
-//! of. The next start checks that it still ends there, removes the marker durably, and only then
-//! takes appends.
+//! The clean-shutdown marker, `.quorate_cleanshutdown`. Startup checks the log against it and
+//! durably removes it before accepting appends.
 //!
-//! JSON, one line: `{"version":1,"log_end_offset":N,"epoch":N,"manifest":N}`. The manifest is a
-//! CRC-32C over the names and lengths of all segments, the epochs, the stored producer states, and
-//! the stored voters if there are any: if it is the same at the next start, nothing was added,
-//! taken away or cut (`trust.rs`). A marker of version 0 has none.
+//! The content is one line of JSON: `{"version":1,"log_end_offset":N,"epoch":N,"manifest":N}`. The
+//! manifest is a CRC-32C over segment names and lengths, epochs, derived state and voter sets. If
+//! it still matches, no segment was added, removed or truncated (`trust.rs`). Version 0 has no
+//! manifest.
 //!
-//! `"knows_groups":true` says that the stored states include the offsets of consumer groups.
-//! Release 0.2.0 replicates such offsets but does not store them, so a start reads its whole log.
+//! `"knows_groups":true` means that the stored state includes consumer group offsets. Release 0.2.0
+//! replicates but does not store them, so its logs are scanned in full.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
@@ -22,16 +21,17 @@ use std::path::Path;
 pub(crate) const CLEAN_SHUTDOWN_NAME: &str = ".quorate_cleanshutdown";
 const BYTES_MAX: usize = 4096;
 
-/// Where a cleanly stopped log ends.
+/// The content of the clean-shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CleanShutdown {
-    /// Exclusive.
+    /// The log end offset (exclusive) at shutdown.
     pub log_end_offset: Offset,
-    /// Of the last batch; 0 for an empty log.
+    /// The epoch of the last batch, or 0 for an empty log.
     pub epoch: Epoch,
-    /// See [`manifest`]. `None` if the next start is to read everything.
+    /// The checksum from [`manifest`], or `None` to force a full scan at startup.
     pub manifest: Option<u32>,
-    /// Whether the stored states include the offsets of consumer groups.
+    /// Whether the state saved at shutdown includes consumer group offsets. Release 0.2.0 omits
+    /// them.
     pub knows_groups: bool,
 }
 
@@ -46,8 +46,11 @@ struct Json {
     knows_groups: bool,
 }
 
-/// Sums up what a cleanly stopped log is made of: each segment's base offset and length, ascending,
-/// the epochs, and the content of the files with the producer states and with the voters.
+/// Computes a checksum of the log directory's metadata, so that startup can detect changes made
+/// since shutdown.
+///
+/// It covers the segments' base offsets and lengths (in ascending order), the epochs, and the
+/// contents of the producer and voter files.
 pub(crate) fn manifest(
     segments: &[(Offset, u64)],
     epochs: &[EpochStart],
@@ -68,7 +71,7 @@ pub(crate) fn manifest(
     crc32c(&content)
 }
 
-/// Writes the marker, durably.
+/// Durably writes the file that records a clean shutdown.
 pub(crate) fn write_clean_shutdown<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -87,7 +90,7 @@ pub(crate) fn write_clean_shutdown<D: Disk>(
         .during(Operation::WriteStateFile, &dir.join(CLEAN_SHUTDOWN_NAME))
 }
 
-/// Reads the marker; `None` after a crash.
+/// Reads the clean-shutdown marker file. Returns `None` if it does not exist, as after a crash.
 pub(crate) fn read_clean_shutdown<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -120,7 +123,7 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
     }))
 }
 
-/// Removes the marker, durably.
+/// Durably removes the clean-shutdown marker file.
 pub(crate) fn remove_clean_shutdown<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(CLEAN_SHUTDOWN_NAME);
     found(disk.remove(&path)).during(Operation::Remove, &path)?;

@@ -1,10 +1,10 @@
-//! What the log writer is told to do.
+//! Commands accepted by the log writer.
 
 use crate::log::derived::StateAt;
 use bytes::Bytes;
 use quorate_raft::{Epoch, Generation, Offset, OffsetAndEpoch};
 
-/// A command to the log writer. Its driver passes it on.
+/// A command for the log writer.
 #[derive(Debug)]
 #[repr(u8)] // a plain tag is quicker to test
 pub enum LogCommand {
@@ -12,41 +12,45 @@ pub enum LogCommand {
     Append(StampedBatch),
     /// Truncate the log.
     Truncate {
-        /// New end.
+        /// The new log end offset (exclusive).
         end_offset: Offset,
-        /// The generation that begins.
+        /// The new log generation, a counter that identifies results from before this truncation as
+        /// stale.
         generation: Generation,
     },
-    /// Note durably that a start after a kill need not read what is before the end of this.
+    /// Persist this state as a recovery checkpoint, so that crash recovery can skip the segments
+    /// before its offset.
     Prove(StateAt),
-    /// Remove the segments before `start`, which is a segment's base or the end of the log. A
-    /// snapshot holds what they have.
+    /// Remove the segments before `start`, which a snapshot must cover. `start` is a segment's base
+    /// offset or the log end.
     Trim {
-        /// The first offset that stays, and the epoch of the record before it.
+        /// The new log start offset, and the epoch of the preceding record.
         start: OffsetAndEpoch,
     },
-    /// Replace the whole log by the snapshot that ends there. It is on the disk.
+    /// Replace the whole log with a snapshot that is already on disk.
     Replace {
         /// The end of the snapshot, and its epoch.
         at: OffsetAndEpoch,
-        /// The generation that begins.
+        /// The new log generation, a counter that identifies results from before this replacement
+        /// as stale.
         generation: Generation,
-        /// Whether the snapshot names the voters.
+        /// Whether the snapshot contains a voter set.
         names_voters: bool,
     },
-    /// Flush everything, seal, mark the clean stop; with what is known of producers, if it is.
+    /// Flush and seal the log, store the derived state if given, and write the clean-shutdown
+    /// marker.
     Close(Option<StateAt>),
 }
 
-/// A batch whose bytes have their base offset and epoch.
+/// A batch whose header has been assigned a base offset and leader epoch.
 #[derive(Clone, Debug)]
 pub struct StampedBatch {
     /// The whole batch.
     pub bytes: Bytes,
-    /// Offset of its first record.
+    /// Offset of the batch's first record.
     pub base_offset: Offset,
-    /// Offset after its last record (exclusive).
+    /// Offset after the batch's last record (exclusive).
     pub end_offset: Offset,
-    /// Its leader epoch.
+    /// The epoch of the leader that appended the batch.
     pub epoch: Epoch,
 }

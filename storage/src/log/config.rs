@@ -1,28 +1,30 @@
-//! How a log is kept.
+//! Log configuration.
 
 use crate::log::producers::ProducerLimits;
 use crate::segment::Layout;
 use std::path::PathBuf;
 
-/// How the log is kept.
+/// The location and size limits of a log.
 #[derive(Clone, Debug)]
 pub struct LogConfig {
     /// Directory of the log: `<log.dir>/<topic>-0`.
     pub dir: PathBuf,
     /// Topic id, kept in `partition.metadata`.
     pub topic_id: [u8; 16],
-    /// Bytes of batches in a segment, at most; rounded down to blocks, at most 1 GiB. A single
-    /// batch that is larger gets a segment of its own.
+    /// The maximum data size of a segment, rounded down to blocks and capped at 1 GiB. A larger
+    /// batch gets its own segment.
     pub segment_bytes: u64,
-    /// Bytes of batches in a group, at most. A single batch that is larger is a group of its own.
+    /// The maximum number of bytes that one group commit writes. A larger batch is written on its
+    /// own.
     pub group_bytes_max: usize,
     /// Bytes of log between two entries of `.index` (Kafka's `index.interval.bytes`).
     pub index_interval_bytes: u64,
-    /// How much is remembered of idempotent producers.
+    /// Limits on the state kept for idempotent producers.
     pub producers: ProducerLimits,
 }
 
-/// Kafka's indexes hold positions of 31 bits; half of it leaves room for the largest batch.
+/// The maximum segment size. Half the 31-bit range of Kafka's index positions leaves headroom for
+/// the largest batch.
 pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 impl LogConfig {
@@ -30,13 +32,15 @@ impl LogConfig {
     #[doc(hidden)]
     pub const SEGMENT_BYTES_MAX: u64 = SEGMENT_BYTES_MAX;
 
-    /// Length of a segment's file while it is active.
+    /// Returns the file size of an active segment, including the blocks reserved for recovery
+    /// metadata.
     #[must_use]
     pub fn segment_file_bytes(&self) -> u64 {
         Layout::for_data(self.segment_bytes.min(SEGMENT_BYTES_MAX)).file_bytes()
     }
 
-    /// The usual configuration: 64 MiB segments, 1 MiB groups, an index entry per 4 KiB.
+    /// Creates the default configuration: 64 MiB segments, 1 MiB write groups and an index entry
+    /// per 4 KiB.
     #[must_use]
     pub fn new(dir: PathBuf, topic_id: [u8; 16]) -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! What the log says of consumer groups.
+//! Consumer group state derived from the log.
 
 pub(crate) mod bytes;
 pub(crate) mod members;

@@ -21,7 +21,7 @@ use std::sync::{Arc, LazyLock};
 pub(crate) use stored::PRODUCERS_FILE_BYTES_MAX;
 pub use stored::StateAt;
 
-/// What the batches of a log say, up to some offset. It cannot undo a batch.
+/// The state computed by replaying a log's batches up to some offset. It cannot be rolled back.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DerivedState {
@@ -32,32 +32,35 @@ pub struct DerivedState {
     /// The members of consumer groups.
     pub group_members: GroupMembers,
     group_bytes: GroupBytes,
-    /// No data record is at or after this offset.
+    /// An exclusive upper bound on the offsets of data records. Only control records follow it.
     pub data_end: Offset,
-    /// `None`: the log has never had such settings, so it needs no log version 2.
+    /// The settings for conditional appends, or `None` if they were never set. Setting them
+    /// requires log format version 2.
     #[doc(hidden)]
     pub conditions: Option<ConditionSettings>,
     #[doc(hidden)]
     pub refusals: Refusals,
-    /// The state machine that the log belongs to. Such a log always has `conditions`.
+    /// The state machine that the log belongs to, if any. When this is set, `conditions` is set
+    /// too.
     #[doc(hidden)]
     pub machine: Option<LoggedMachine>,
-    /// Users and rules. Each change gives another pointer, as long as an earlier one is held.
+    /// Users and ACL rules. Edits are copy-on-write, so a caller that has cloned the `Arc` can
+    /// detect changes by comparing pointers.
     #[doc(hidden)]
     pub access: Option<Arc<AccessTables>>,
 }
 
-/// The end of the data if nothing is known of the records before `start`. The batch at `start`
-/// counts as data: it leads readers there, whatever came before it.
+/// Returns a conservative end offset for the data records when the log before `start` is unknown.
+/// Unless `start` is 0, the record at `start` is assumed to be data, so that readers advance to it.
 fn data_end_before(start: Offset) -> Offset {
     Offset(start.0.saturating_add(i64::from(start.0 > 0)))
 }
 impl DerivedState {
-    /// The state of a log that begins at `log_start` and has no batch yet. What was written before
-    /// a later start is not known.
+    /// Creates the state of an empty log that starts at `log_start`. Earlier records are treated as
+    /// unknown.
     ///
     /// # Panics
-    /// If `limits` allow no producer at all.
+    /// Panics if `limits` allows no producers.
     #[must_use]
     pub fn new(limits: ProducerLimits, log_start: Offset) -> Self {
         Self {
@@ -73,7 +76,7 @@ impl DerivedState {
         }
     }
 
-    /// The log version that these records need; 0 if it depends only on the voters.
+    /// Returns the log version that this state requires, ignoring any requirement from voter sets.
     #[doc(hidden)]
     #[must_use]
     pub fn log_version(&self) -> u8 {
@@ -83,12 +86,12 @@ impl DerivedState {
         }
     }
 
-    /// The same limits for the same log, before its first batch.
+    /// Resets the state to that of an empty log, keeping the producer limits.
     pub fn clear(&mut self, log_start: Offset) {
         *self = Self::new(self.producers.limits(), log_start);
     }
 
-    /// Takes the next batch of the log. Only a control batch needs its bytes.
+    /// Applies the next batch of the log. `batch` is read only for control batches.
     pub fn follow(&mut self, now: Instant, header: &BatchHeader, batch: &[u8]) {
         if !header.is_control() {
             self.data_end = header.end_offset();
@@ -115,14 +118,14 @@ impl DerivedState {
         }
     }
 
-    /// Bytes of the records of consumer groups and of refusals from `start` on. It may say a little
-    /// less.
+    /// Estimates the log bytes from `start` on that hold consumer group state or batch rejections.
+    /// The estimate is never too high.
     #[must_use]
     pub fn group_bytes_from(&self, start: Offset) -> u64 {
         self.group_bytes.from(start)
     }
 
-    /// A copy without producers and offsets of groups. It shares its memory until a part changes.
+    /// Returns a copy-on-write clone without producers and consumer group offsets.
     pub(crate) fn rest(&self) -> Self {
         // A new one would allocate.
         static NO_OFFSETS: LazyLock<GroupOffsets> = LazyLock::new(GroupOffsets::default);
@@ -138,9 +141,10 @@ impl DerivedState {
         }
     }
 
-    /// About the memory of [`Self::rest`] that `earlier` does not share, in bytes.
+    /// Estimates the memory that this state does not share with the clone `earlier`. Producers and
+    /// consumer group offsets are not counted.
     pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
-        /// The smallest map.
+        /// The estimated minimum memory of a map.
         const MAP_BYTES: usize = 1024;
         let of_map = |has_changed: bool, bytes| usize::from(has_changed) * (MAP_BYTES + bytes);
         let members = &self.group_members;
@@ -153,7 +157,7 @@ impl DerivedState {
             + (self.access.as_ref()).map_or(0, |own| own.memory_beside(earlier.access.as_deref()))
     }
 
-    /// Whether both know the same, in the same order. Ages do not count.
+    /// Returns whether the states are equal, including producer order but ignoring idle times.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         let Self {

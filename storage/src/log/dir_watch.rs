@@ -1,21 +1,22 @@
-//! Whether the directory of a running log is still the one that was opened. Whoever removes or
-//! replaces it takes the log away, and writes to the files that are open still succeed: without a
-//! look now and then, a node would go on acknowledging what no start will ever find.
+//! Detects removal or replacement of the log directory at run time.
+//!
+//! Writes to open files still succeed after the directory is deleted. Without a periodic check, a
+//! node would keep acknowledging records that a restart cannot find.
 
 use crate::log::state_file::PARTITION_METADATA_NAME;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The directory of a log, by a file in it that is never replaced.
+/// A watcher that identifies a log directory by the inode of a file that is never replaced.
 #[derive(Debug)]
 pub struct DirWatch {
     witness: PathBuf,
-    /// Device and inode.
+    /// The device and inode numbers of the watched file.
     identity: (u64, u64),
 }
 
-/// The directory of a running log is not there any more, or is another one.
+/// The error returned when an open log's directory has been removed or replaced.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the log directory was removed or replaced while the node was running ({} {})",
@@ -25,25 +26,25 @@ pub struct DirWatch {
 pub struct DirGone {
     /// The file that was looked for.
     pub witness: PathBuf,
-    /// Why it could not be looked at, if that was it.
+    /// The error from `stat`, or `None` if the file exists but was replaced.
     pub source: Option<io::Error>,
 }
 
 impl DirWatch {
-    /// Remembers the directory of an open log.
+    /// Starts watching the directory of an open log.
     ///
     /// # Errors
-    /// What the file system says; `NotFound` if there is no log in `dir`.
+    /// Returns any I/O error, including `NotFound` if `dir` has no log.
     pub fn new(dir: &Path) -> io::Result<Self> {
         let witness = dir.join(PARTITION_METADATA_NAME);
         let identity = identity_of(&witness)?;
         Ok(Self { witness, identity })
     }
 
-    /// Looks whether it is still there. Blocks.
+    /// Checks, with blocking I/O, that the directory is still the same.
     ///
     /// # Errors
-    /// If it is not.
+    /// Fails if it was removed or replaced.
     pub fn check(&self) -> Result<(), DirGone> {
         let gone = |source| DirGone {
             witness: self.witness.clone(),

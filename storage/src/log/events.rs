@@ -1,87 +1,92 @@
-//! What the log writer tells its owner: what is durable, and what it counts.
+//! Events and statistics that the log writer reports.
 
 use crate::error::StorageError;
 use crate::log::write_group::GroupLocation;
 use quorate_raft::{Epoch, Generation, Instant, Offset, OffsetAndEpoch};
 
-/// What the disk has done.
+/// A completed operation or a change in disk space, reported by the log writer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogEvent {
     /// The log is durable up to an offset.
     Flushed(Flushed),
-    /// The log was cut, durably, and everything before the cut is durable.
+    /// The log was truncated. The truncation and all remaining records are durable.
     Truncated {
-        /// The generation that began.
+        /// The new log generation, a counter that identifies results from before this truncation as
+        /// stale.
         generation: Generation,
         /// The log end (exclusive).
         end_offset: Offset,
     },
-    /// The log begins later now.
+    /// A request to remove old segments has completed.
     Trimmed {
-        /// Its first offset, and the epoch of the record before it.
+        /// The log start offset, and the epoch of the preceding record.
         start: OffsetAndEpoch,
     },
     /// A snapshot has replaced the log, which is empty now.
     Replaced {
-        /// The generation that began.
+        /// The new log generation, a counter that identifies results from before this replacement
+        /// as stale.
         generation: Generation,
-        /// Where the log begins and ends, and the epoch of the record before it.
+        /// The start offset of the empty log, and the epoch of the preceding record.
         at: OffsetAndEpoch,
     },
-    /// The log is closed, and the clean-shutdown marker written if there was room for it.
+    /// The log is closed. The clean-shutdown marker was written unless the disk was full.
     Closed,
-    /// There is no room for what comes next: a segment, its index, or the start of an epoch. The
-    /// log takes what still finds room in the active segment, and the rest waits; see
+    /// The disk has no space for a new segment, an index or the epoch checkpoint. Batches that fit
+    /// in the active segment are still written; the rest wait for
     /// [`LogWriter::try_again`](crate::LogWriter::try_again).
     DiskFull,
-    /// There is room again.
+    /// The disk has free space again.
     DiskHasRoom,
 }
 
-/// A group is durable.
+/// A notification that a write group (the batches that share one fsync) has become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flushed {
-    /// Truncations that had been carried out when the group was formed.
+    /// The log generation (truncation count) when the write group was formed.
     pub generation: Generation,
-    /// Everything below is durable (exclusive).
+    /// The end offset (exclusive) of the durable log.
     pub end_offset: Offset,
-    /// Of all batches of the group.
+    /// The leader epoch of all batches in the write group.
     pub epoch: Epoch,
-    /// Where the group stands.
+    /// The write group's location on disk.
     pub located: GroupLocation,
 }
 
-/// Counts since the log was opened.
+/// The log writer's counters since the log was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriterStats {
-    /// Groups that were flushed.
+    /// The number of write groups flushed.
     pub groups: u64,
-    /// Batches in them.
+    /// The number of batches flushed.
     pub batches: u64,
-    /// Bytes of these batches.
+    /// The total size of the flushed batches.
     pub bytes: u64,
-    /// Flushes of the active segment: one per group.
+    /// The number of flushes of the active segment, one per group commit.
     pub flushes: u64,
     /// Segments that were sealed because they were full.
     pub rolls: u64,
-    /// Truncations.
+    /// The number of completed truncations.
     pub truncations: u64,
 }
 
-/// When a group of the log was where.
+/// Timestamps of a write group's I/O stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupTimes {
-    /// Its writes were handed to the ring.
+    /// When the writes were submitted.
     pub started: Instant,
-    /// They were complete, and the flush was handed to the ring.
+    /// When the writes completed and the flush was submitted.
     pub written: Instant,
-    /// It was flushed.
+    /// When the flush completed.
     pub flushed: Instant,
 }
 
 impl GroupTimes {
-    /// The group is durable. If nobody saw the end of its writes before, its flush counts for all
-    /// of the time: forced writes are their own flush, and a thread reports a whole chain at once.
+    /// Records that the write group became durable at `now`.
+    ///
+    /// If the writes were not seen to complete earlier, all of the time is attributed to the flush.
+    /// This happens with synchronous writes, and when a worker thread reports the writes and the
+    /// flush together.
     pub fn end(&mut self, now: Instant) {
         self.flushed = now;
         if self.written == now {
@@ -89,21 +94,21 @@ impl GroupTimes {
         }
     }
 
-    /// Whether the flush includes the writes.
+    /// Returns whether the measured flush time includes the writes.
     #[must_use]
     pub fn is_flush_all(&self) -> bool {
         self.written == self.started
     }
 }
 
-/// Something that the log writer has done.
+/// A log writer event with its timing.
 #[derive(Clone, Copy, Debug)]
 pub struct LogDone {
-    /// What.
+    /// The event that occurred.
     pub event: LogEvent,
-    /// When the group was where, if it was one.
+    /// The I/O timestamps, if the event is a flushed write group.
     pub times: Option<GroupTimes>,
 }
 
-/// What the log writer reports.
+/// An event or a fatal error from the log writer.
 pub type LogReport = Result<LogDone, StorageError>;

@@ -1,14 +1,14 @@
-//! The file `quorate-history`: the id of the log's history, and how much of it is committed.
-//! `history.rs` in `quorate_raft` has the rules. Older releases ignore the file.
+//! The `quorate-history` file, which stores the log's history ID and committed offset. See
+//! `history.rs` in `quorate_raft` for the rules. Older releases ignore the file.
 //!
-//! One line of text: version 1, origin and id in hex, the epoch of the origin, the committed
-//! offset, the joined epoch, and the CRC-32C of all that. It is always equally long and is
-//! overwritten in place, inside one sector. So a higher committed offset costs no fsync and no
-//! room. The version is 2 while the gap after a backup is open, and 3 once it is agreed. Older
-//! releases refuse those.
+//! The content is one line: version, origin and ID in hex, origin epoch, committed offset, joined
+//! epoch, and a CRC-32C. The line has a fixed length and is overwritten within one sector, so
+//! advancing the committed offset needs neither an fsync nor free space. The version is normally 1.
+//! After a restore it is 2 while the offset gap is open and 3 once the gap is agreed. Older
+//! releases refuse those versions.
 //!
-//! Three empty files beside it mark a directory that has formatted itself (`founding.rs`). The
-//! file `quorate-name` has the hash of the quorum's name and its CRC-32C, in hex (`name.rs`).
+//! Three empty marker files hold the bootstrap state of a self-formatted directory. `quorate-name`
+//! holds the hash of the quorum's name and its CRC-32C, in hex.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::{overwrite_file, write_file_atomically};
@@ -23,13 +23,16 @@ use std::path::Path;
 
 pub(crate) const HISTORY_NAME: &str = "quorate-history";
 
-/// No quorum has taken this directory in yet.
+/// The name of an empty file whose presence means that no quorum has admitted this data directory
+/// yet.
 const NEWCOMER_NAME: &str = "quorate-newcomer";
 
-/// The quorum is older than this directory.
+/// The name of an empty file whose presence means that the quorum already existed when this data
+/// directory was created.
 const JOINED_NAME: &str = "quorate-joined";
 
-/// The directory was started as a node that joins.
+/// The name of an empty file whose presence means that the node was started to join an existing
+/// quorum.
 const JOINER_NAME: &str = "quorate-joiner";
 
 const NAME_FILE: &str = "quorate-name";
@@ -84,7 +87,7 @@ fn parse(text: &str) -> Option<StoredHistory> {
         gap,
         ..StoredHistory::default()
     };
-    // The checksum, and that nothing is written in another way.
+    // Re-encoding verifies both the checksum and the canonical formatting.
     (encode(&stored) == text).then_some(stored)
 }
 
@@ -93,10 +96,11 @@ fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
     stored.ok_or_else(|| FileFormatError::Malformed("its checksum is wrong".to_owned()))
 }
 
-/// The history of the log in `dir`. A log without the file has no id.
+/// Reads the log's history ID (which distinguishes it from unrelated logs), committed offset and
+/// bootstrap flags from `dir`. Missing files yield default values.
 ///
 /// # Errors
-/// If the file is there and not whole.
+/// Fails if a file is unreadable or corrupt.
 #[doc(hidden)]
 pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
     let is_marked = |name| read(disk, dir, name, "1", |_| Ok(())).map(|file| file.is_some());
@@ -109,7 +113,8 @@ pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, Stat
     })
 }
 
-/// Makes or removes the empty file `name`, durably. An earlier try may have left it unflushed.
+/// Durably creates or removes the marker file `name`. An existing marker is synced again, because
+/// an earlier attempt may not have flushed it.
 fn mark<D: Disk>(disk: &D, dir: &Path, name: &str, is_wanted: bool) -> io::Result<()> {
     let path = dir.join(name);
     match (found(disk.file_bytes(&path))?.is_some(), is_wanted) {
@@ -120,17 +125,18 @@ fn mark<D: Disk>(disk: &D, dir: &Path, name: &str, is_wanted: bool) -> io::Resul
     }
 }
 
-/// The header of the batch at offset 0, if the log has it and it can be read.
+/// Returns the header of the batch at offset 0, if it exists and is readable.
 #[doc(hidden)]
 pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<BatchHeader> {
     let plan = index.plan(Offset(0), 1, index.flushed_end())?;
     BatchHeader::parse(&plan.run(disk).ok()?).ok()
 }
 
-/// Carries out a write that the core has asked for.
+/// Persists the log's history ID (which distinguishes it from unrelated logs), committed offset and
+/// bootstrap flags, as requested by the Raft core.
 ///
 /// # Errors
-/// What the file system says. Each file has its old or its new content then.
+/// Returns any I/O error. Each file then has either its old or its new content.
 #[doc(hidden)]
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
     if write.needs_fsync {
@@ -153,11 +159,14 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
     }
 }
 
-/// Has a new history begin with the log in `dir`, whose last record has `last_epoch`. Its first
-/// leader draws the id. Logs with the same `origin` can share that history, and no others.
+/// Resets the history ID of the log in `dir`. Replicas compare this ID to avoid mixing unrelated
+/// logs.
+///
+/// The first leader picks the new ID, and only logs with the same `origin` can adopt it.
+/// `last_epoch` is the epoch of the log's last record.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 #[doc(hidden)]
 pub fn begin_history(dir: &Path, origin: u64, last_epoch: Epoch) -> Result<(), StorageError> {
     begin_history_on(&FileDisk, dir, origin, last_epoch, Gap::Settled)

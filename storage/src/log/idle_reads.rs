@@ -1,7 +1,7 @@
-//! Reads on a thread that gets only idle CPU time, and the notice that this thread starves.
+//! Starvation detection for the idle-priority read thread.
 //!
-//! Such a thread hardly delays commits. On a host without idle time it hardly runs, so its reads
-//! then go to an ordinary thread for a while.
+//! An idle-priority thread barely delays commits, but on a busy host it barely runs. When it falls
+//! too far behind, reads go to a normal thread for a while.
 
 #![allow(clippy::disallowed_methods)] // the thread measures its own speed
 
@@ -12,22 +12,24 @@ use bytes::Bytes;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// The slowest acceptable read has about 60 MB/s.
+/// The time budget for reading one byte, in nanoseconds. It corresponds to about 60 MB/s.
 const NS_PER_BYTE_MAX: u64 = 16;
-/// A short stall of the disk or the host is no starvation.
+/// The total time, in nanoseconds, by which reads may exceed their time budget before the thread
+/// counts as starved of CPU. It allows for short disk or host stalls.
 const LAG_NS_MAX: u64 = 300_000_000;
-/// The thread gets no reads for this time after it starved.
+/// How long the idle-priority thread is bypassed after it has starved.
 const REST: Duration = Duration::from_secs(10);
-/// Bytes between two looks at the clock.
+/// The number of bytes read between clock checks.
 const LOOK_BYTES: usize = 64 << 10;
 
-/// The progress of one such thread. The loop and the thread share it without a lock.
+/// The progress of an idle-priority read thread, shared with the event loop without locks.
 #[derive(Debug)]
 pub struct IdleReads {
     origin: Instant,
-    /// The time that its reads are behind the slowest acceptable speed.
+    /// The accumulated time, in nanoseconds, by which reads have exceeded their budget of
+    /// [`NS_PER_BYTE_MAX`] per byte. Faster reads reduce it again.
     lag_ns: AtomicU64,
-    /// The lag includes all time before this one.
+    /// When `lag_ns` was last updated, in nanoseconds since `origin`.
     counted_ns: AtomicU64,
     rests_until_ns: AtomicU64,
 }
@@ -44,17 +46,20 @@ impl Default for IdleReads {
 }
 
 impl IdleReads {
-    /// Accepts a read that may wait, unless the thread starved lately. Returns the present time.
+    /// Decides whether the idle-priority thread should run `plan`. If so, returns the current time,
+    /// to be passed to [`Self::run`].
+    ///
+    /// Returns `None` if the read is urgent or the thread was recently starved of CPU.
     #[must_use]
     pub fn accept(&self, plan: &ReadPlan) -> Option<Instant> {
         let now = Instant::now();
         (plan.may_wait() && !self.rests(now)).then_some(now)
     }
 
-    /// Carries out a read that has waited `since` then. It ends early if the thread starves.
+    /// Runs a read that was queued at `since`, stopping early if the thread starves.
     ///
     /// # Errors
-    /// As [`ReadPlan::run`].
+    /// See [`ReadPlan::run`].
     pub fn run<D: Disk>(
         &self,
         plan: &ReadPlan,
@@ -97,7 +102,8 @@ impl IdleReads {
 mod tests {
     use super::*;
 
-    /// One read of 1 MB starts each second. Returns the number of the read that starves.
+    /// Simulates one 1 MB read per second with the given durations. Returns the index of the first
+    /// read at which starvation is detected.
     fn first_starved(reads: &IdleReads, times_ms: impl IntoIterator<Item = u64>) -> Option<usize> {
         (0..).zip(times_ms).position(|(second, ms)| {
             let since = reads.origin + Duration::from_secs(second);

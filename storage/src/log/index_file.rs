@@ -11,10 +11,10 @@ use quorate_format::BatchHeader;
 use quorate_raft::Offset;
 use std::io;
 
-/// Bytes of an entry of `.index`.
+/// The size of an `.index` entry.
 const ENTRY_BYTES: u64 = 8;
 
-/// Collects the entries of one segment, batch by batch.
+/// A builder for the `.index` and `.timeindex` files of one segment.
 #[derive(Clone, Debug)]
 pub(crate) struct IndexBuilder {
     base: Offset,
@@ -28,7 +28,7 @@ pub(crate) struct IndexBuilder {
 }
 
 impl IndexBuilder {
-    /// For the segment at `base`, with an entry after every `interval` bytes or more.
+    /// Creates a builder for the segment at `base`, with entries at least `interval` bytes apart.
     pub(crate) fn new(base: Offset, interval: u64) -> Self {
         Self {
             base,
@@ -41,7 +41,7 @@ impl IndexBuilder {
         }
     }
 
-    /// The same with memory for the entries of `bytes` of batches, so that adding needs none.
+    /// Creates a builder that can index `bytes` of batches without reallocating.
     pub(crate) fn with_room(base: Offset, interval: u64, bytes: u64) -> Self {
         // A segment is at most 1 GiB and its batches larger than 60 bytes.
         let entries = (bytes / interval.max(64)) as usize + 1;
@@ -79,12 +79,12 @@ impl IndexBuilder {
         }
     }
 
-    /// A segment rolls before a relative offset exceeds 31 bits.
+    /// Encodes `offset` relative to the segment base. Segments roll before this exceeds 31 bits.
     fn relative(&self, offset: Offset) -> [u8; 4] {
         ((offset.0 - self.base.0) as u32).to_be_bytes()
     }
 
-    /// The two files' contents, the time index with its closing entry.
+    /// Adds the final time index entry and returns the contents of both files.
     pub(crate) fn finish(mut self) -> IndexFiles {
         self.add_time();
         IndexFiles {
@@ -106,16 +106,16 @@ pub(crate) struct IndexFiles {
 /// An entry of `.index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
-    /// Of the batch.
+    /// The offset of the batch's last record.
     pub last_offset: Offset,
-    /// Where the batch begins.
+    /// The batch's byte position in the segment.
     pub position: u64,
 }
 
-/// The last entry of the `.index` of the segment at `base`.
+/// Reads the last `.index` entry of the segment at `base`.
 ///
 /// # Errors
-/// What the file system says; `InvalidData` if the file is no index.
+/// Returns any I/O error, or `InvalidData` if the file is not an index.
 pub(crate) fn last_entry(file: &impl DiskFile, base: Offset) -> io::Result<Option<IndexEntry>> {
     match entry_count(file)? {
         0 => Ok(None),
@@ -123,10 +123,10 @@ pub(crate) fn last_entry(file: &impl DiskFile, base: Offset) -> io::Result<Optio
     }
 }
 
-/// The last entry of a batch that ends at or before `offset`.
+/// Finds the last index entry whose batch ends at or before `offset`.
 ///
 /// # Errors
-/// As [`last_entry`].
+/// See [`last_entry`].
 pub(crate) fn find_entry(
     file: &impl DiskFile,
     base: Offset,
@@ -146,8 +146,8 @@ pub(crate) fn find_entry(
     Ok(found)
 }
 
-/// The entries of the `.timeindex` of the segment at `base`: offsets, and the largest timestamp
-/// before each. `None` unless both rise from entry to entry.
+/// Decodes a `.timeindex` file into pairs of an offset and the largest timestamp before it. Returns
+/// `None` unless both increase strictly.
 pub(crate) fn decode_times(content: &[u8], base: Offset) -> Option<Vec<(Offset, i64)>> {
     let (entries, rest) = content.as_chunks::<12>();
     let decode = |&[time @ .., a, b, c, d]: &[u8; 12]| {

@@ -1,25 +1,23 @@
-//! The note of the log's end, `quorate-end.tmp`: what a killed node must find again.
+//! The `quorate-end.tmp` file: a lower bound on the log end that recovery must find.
 //!
-//! Marks protect the bytes of the active segment, but not the file itself. A log without its last
-//! segment, or with a last segment that is cut at the end of a batch, looks like a log that a crash
-//! met while it was being sealed. The note tells the two apart. It holds an offset that the log
-//! reached, and the active segment. While a segment is active, the last segment has its marks.
+//! Marks protect the contents of the active segment, but not the file itself. A log whose last
+//! segment is missing, or truncated at a batch boundary, looks like a log that crashed during
+//! sealing. An older copy of the active segment even has valid marks. To detect these cases, this
+//! file records an offset that the log reached and the active segment. While it names an active
+//! segment, the last segment must have marks.
 //!
-//! The note never claims more than what is durable:
-//! - Before anything is cut, sealed or truncated, a flushed note names the end that stays, and no
-//!   active segment.
-//! - After a segment got its name, a note names that segment.
-//! - The end is noted about once a second while the log grows. These notes are not flushed. They
-//!   survive the death of the process, and most of them survive a power cut.
+//! The file never claims more than is durable:
+//! - Before sealing or truncation, it is flushed with the surviving end and no active segment.
+//! - After a segment is renamed into the log, it is updated to name that segment.
+//! - While the log grows, it is updated about once a second without a flush. These updates survive
+//!   a process crash, and most survive a power failure.
 //!
-//! An older copy of the active segment has marks too. Only the noted end tells it from the newest.
+//! The `.tmp` suffix is deliberate. Releases up to 0.2.0 do not maintain the file but delete such
+//! files at startup, so a downgrade cannot leave a stale one. The check is skipped if the file is
+//! missing or Kafka has opened the log since.
 //!
-//! The name ends in `.tmp` for a reason: releases up to 0.2.0 don't keep the note up to date, and
-//! remove such files when they start. So after a downgrade there is no note rather than an old one.
-//! A log without a note opens without this check. So does a log that Kafka has opened since.
-//!
-//! One line of text: version 1, the end, the base offset of the active segment or dashes, and the
-//! CRC-32C of all that. It is always equally long and is overwritten in place, inside one sector.
+//! The content is one fixed-length line, overwritten within one sector: version 1, the end offset,
+//! the active segment's base offset or dashes, and a CRC-32C.
 
 use crate::disk::reserve::overwrite_file;
 use crate::disk::{Disk, DiskFile, found, read_file};
@@ -29,29 +27,30 @@ use quorate_raft::Offset;
 use std::io;
 use std::path::Path;
 
-/// Name of the note. See the module for its ending.
+/// The name of the file that stores a lower bound on the log end. The `.tmp` suffix makes old
+/// releases, which would let the file go stale, delete it at startup.
 pub(crate) const KNOWN_END_NAME: &str = "quorate-end.tmp";
 
 const BYTES_MAX: usize = 4096;
 const NO_SEGMENT: &str = "--------------------";
 
-/// What the log has at least.
+/// A persisted lower bound on the log end, used to detect lost segments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KnownEnd {
-    /// The log ends here or later (exclusive).
+    /// An end offset (exclusive) that the log has durably reached.
     pub end: Offset,
-    /// Base offset of the active segment, or of an active segment before it. `None` while the log
-    /// is being sealed: the last segment may then have no marks.
+    /// The base offset of the active segment when this value was stored. `None` while the log is
+    /// being sealed or truncated, when there may be no active segment.
     pub active: Option<Offset>,
 }
 
 impl KnownEnd {
-    /// The log is about to be sealed, or truncated to `end`.
+    /// Creates the value to store before the log is sealed or truncated at `end`.
     pub(crate) fn sealing(end: Offset) -> Self {
         Self { end, active: None }
     }
 
-    /// The log has reached `end` and is written to the segment at `active`.
+    /// Creates the value for a log that has reached `end` and appends to the segment at `active`.
     pub(crate) fn writing(end: Offset, active: Offset) -> Self {
         Self {
             end,
@@ -78,12 +77,12 @@ impl KnownEnd {
             base => Some(Offset(base.parse().ok()?)),
         };
         let known = Self { end, active };
-        // The checksum, and that nothing is written in another way.
+        // Re-encoding verifies both the checksum and the canonical formatting.
         (known.encode() == text).then_some(known)
     }
 
-    /// Reads the note. `None` if there is none, or it is damaged: it repeats what the segments say,
-    /// and the next start writes it again.
+    /// Reads the lower bound on the log end from `quorate-end.tmp`. Returns `None` if the file is
+    /// missing or corrupt, since it is redundant and startup rewrites it.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Result<Option<Self>, StorageError> {
         let path = dir.join(KNOWN_END_NAME);
         let content = match read_file(disk, &path, BYTES_MAX) {
@@ -93,7 +92,7 @@ impl KnownEnd {
         Ok(content.and_then(|content| Self::decode(&content)))
     }
 
-    /// Replaces the note, durably.
+    /// Durably stores this lower bound on the log end in `quorate-end.tmp`.
     pub(crate) fn write<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         let file = self.overwrite(disk, dir)?;
         let path = dir.join(KNOWN_END_NAME);
@@ -101,8 +100,8 @@ impl KnownEnd {
             .during(Operation::Flush, &path)
     }
 
-    /// Replaces the note without a flush, for an end that is only later than the noted one. A full
-    /// disk is no fault then: the old note stays right.
+    /// Advances the stored end without flushing. A full disk is ignored, because the old value
+    /// remains a valid lower bound.
     pub(crate) fn raise<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         match self.overwrite(disk, dir) {
             Err(error) if error.is_no_room() => Ok(()),
@@ -110,7 +109,8 @@ impl KnownEnd {
         }
     }
 
-    /// Needs no new room, unless there is no note yet. Returns the file if it is to be flushed.
+    /// Overwrites the file in place, which needs free space only if it does not exist yet. Returns
+    /// the file if it still needs a flush.
     fn overwrite<D: Disk>(self, disk: &D, dir: &Path) -> Result<Option<D::File>, StorageError> {
         overwrite_file(disk, dir, KNOWN_END_NAME, self.encode().as_bytes())
             .during(Operation::WriteStateFile, &dir.join(KNOWN_END_NAME))

@@ -1,12 +1,12 @@
-//! Where the log begins, in the file `quorate-log-start`. A log without the file begins with its
-//! first segment.
+//! The `quorate-log-start` file, which stores the log start offset. Without it, the log starts at
+//! its first segment.
 //!
-//! The file is written before segments are removed. So a start knows which segments are only left
-//! over, and which are missing. While a snapshot replaces the whole log, the file says that too:
-//! all segments are left over then, and the next start goes on with removing them.
+//! The file is written before segments are removed, so recovery can distinguish leftover segments
+//! from missing ones. It also records when a snapshot is replacing the whole log, in which case
+//! recovery finishes removing all segments.
 //!
-//! One line of text: version 1, the first offset, the epoch of the record before it, `ready` or
-//! `replacing`, and the CRC-32C of all that.
+//! The content is one line: version 1, the start offset, the epoch of the preceding record, `ready`
+//! or `replacing`, and a CRC-32C.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
@@ -18,12 +18,12 @@ use std::path::Path;
 pub(crate) const LOG_START_NAME: &str = "quorate-log-start";
 const BYTES_MAX: usize = 4096;
 
-/// Where a shortened log begins.
+/// The persisted start of a log whose oldest records have been removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogStart {
     /// The first offset, and the epoch of the record before it.
     pub at: OffsetAndEpoch,
-    /// The segments are those of a log that this one replaces.
+    /// Whether a snapshot is replacing the log, which makes all existing segments obsolete.
     pub is_replacing: bool,
 }
 
@@ -52,7 +52,7 @@ impl LogStart {
         (start.encode() == text && at.offset >= Offset(0)).then_some(start)
     }
 
-    /// Reads the file; `None` if there is none.
+    /// Reads the `quorate-log-start` file. Returns `None` if it does not exist.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Result<Option<Self>, StateFileError> {
         let path = dir.join(LOG_START_NAME);
         let content = found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
@@ -77,7 +77,7 @@ impl LogStart {
         })
     }
 
-    /// Replaces the file, durably.
+    /// Atomically and durably writes the `quorate-log-start` file.
     pub(crate) fn write<D: Disk>(self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         write_file_atomically(disk, dir, LOG_START_NAME, self.encode().as_bytes())
             .during(Operation::WriteStateFile, &dir.join(LOG_START_NAME))

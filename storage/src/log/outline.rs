@@ -1,8 +1,8 @@
-//! The outline of the log: its derived state at many offsets, in memory.
+//! The outline: in-memory checkpoints (*points*) of the log's derived state.
 //!
-//! A snapshot without records needs only that state. It takes the last point before its end from
-//! here, and reads just the batches after that point. The outline begins where the log ended at the
-//! start of the node. Its memory is bounded: in a long log, the points move further apart.
+//! A snapshot without records needs only the derived state at its end offset. It starts from the
+//! nearest earlier point and reads just the batches after it. The outline covers batches appended
+//! since startup. To bound its memory, points are merged as the log grows.
 
 use crate::log::derived::DerivedState;
 use crate::log::producers::ProducerChanges;
@@ -12,35 +12,38 @@ use quorate_raft::{Offset, OffsetAndEpoch};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// For all points.
+/// The memory limit for all checkpoints in an [`Outline`].
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 
-/// Each plan of a snapshot copies the list of the points.
+/// The maximum number of in-memory checkpoints. It is limited because planning a snapshot copies
+/// the list.
 const POINTS_MAX: usize = 32 * 1024;
 
-/// The log after a point is at least so many times its memory. This bounds the time for copies.
+/// The minimum ratio of appended log bytes to bytes copied into in-memory checkpoints. This bounds
+/// the copying overhead.
 const LOG_PER_MEMORY: usize = 16;
 
-/// If not even so many points fit, the outline begins again.
+/// The number of in-memory checkpoints at which merging stops. If they still exceed the memory
+/// limit, all of them are discarded.
 const POINTS_MIN: usize = 4;
 
-/// The end of a batch, and the state there.
+/// An in-memory checkpoint of the derived state at a batch boundary.
 #[derive(Debug)]
 pub(crate) struct Point {
     pub end: OffsetAndEpoch,
-    /// Of that batch.
+    /// The maximum timestamp of the last batch before this checkpoint.
     pub timestamp: i64,
     /// All batches from this offset on have a timestamp.
     pub timed_from: Offset,
-    /// Since the point before.
+    /// The changes to producer state since the previous checkpoint.
     pub producers: ProducerChanges,
-    /// The groups whose offsets have changed since then. `None`: it is deleted.
+    /// The consumer group offsets that changed since the previous checkpoint. `None` means deleted.
     pub group_offsets: Box<[(String, Option<CommittedOffset>)]>,
-    /// The other parts of the state.
+    /// The derived state other than producers and group offsets.
     pub rest: DerivedState,
-    /// The memory of `rest` that the point before does not share.
+    /// The memory used by `rest` that is not shared with the previous checkpoint.
     rest_bytes: usize,
-    /// Since the point before.
+    /// The number of log bytes since the previous checkpoint.
     log_bytes: usize,
 }
 
@@ -52,7 +55,7 @@ impl Point {
         size_of::<Self>() + self.producers.memory_bytes() + groups.sum::<usize>() + self.rest_bytes
     }
 
-    /// This point, if the one before it is removed.
+    /// Returns this checkpoint merged with its predecessor `earlier`.
     fn after(&self, earlier: &Self) -> Self {
         let mut group_offsets: BTreeMap<_, _> = earlier.group_offsets.iter().cloned().collect();
         group_offsets.extend(self.group_offsets.iter().cloned());
@@ -67,32 +70,36 @@ impl Point {
     }
 }
 
-/// The derived state of a log at many offsets. Copies share the points.
+/// In-memory checkpoints of the state derived from a log, which let a snapshot be built without
+/// rereading most batches. Clones share the checkpoints.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Outline {
-    /// It has seen all batches from `start` to `end`.
+    /// The first offset that the checkpoints cover.
     start: Offset,
     end: Offset,
     points: VecDeque<Arc<Point>>,
     voter_sets: Vec<LoggedSet>,
-    /// Their offsets may have changed since the last point.
+    /// The consumer groups whose committed offsets may have changed since the latest in-memory
+    /// checkpoint.
     changed_groups: BTreeSet<String>,
     timed_from: Offset,
-    /// Bytes of log between two points, at least.
+    /// The minimum number of log bytes between periodic checkpoints.
     interval: usize,
-    /// Bytes of log since the last point, and those at which the next one is due.
+    /// The log bytes appended since the latest checkpoint. The next one is taken when this reaches
+    /// `due_bytes`.
     open_bytes: usize,
     due_bytes: usize,
-    /// Sums over all points.
+    /// The total memory used by all checkpoints.
     memory_bytes: usize,
     log_bytes: usize,
-    /// The point at which thinning continues.
+    /// The index at which the next search for two checkpoints to merge begins.
     cursor: usize,
 }
 
 impl Outline {
-    /// For the batches from `start` on, with a point after each `interval` bytes.
+    /// Creates an empty list of checkpoints that begins at offset `start`. A checkpoint is taken
+    /// about every `interval` log bytes.
     #[must_use]
     pub fn new(start: Offset, interval: usize) -> Self {
         Self {
@@ -111,10 +118,11 @@ impl Outline {
         }
     }
 
-    /// Takes the next batch, and the state after it.
+    /// Observes an appended batch and takes a checkpoint if one is due. `state` is the derived
+    /// state after that batch.
     ///
     /// # Panics
-    /// If it is not the next one.
+    /// Panics if the batch does not directly follow the previous one.
     #[inline]
     pub fn follow(&mut self, header: &BatchHeader, batch: &[u8], state: &DerivedState) {
         assert_eq!(header.base_offset, self.end, "the outline's next batch");
@@ -134,12 +142,13 @@ impl Outline {
         }
     }
 
-    /// Forgets everything. The next batch begins at `start`.
+    /// Discards all checkpoints. The next observed batch must begin at `start`.
     pub fn restart(&mut self, start: Offset) {
         *self = Self::new(start, self.interval);
     }
 
-    /// Forgets the batches from `end` on. The next batch begins there.
+    /// Discards the checkpoints past `end` after a log truncation. The next observed batch must
+    /// begin at `end`.
     pub fn truncate(&mut self, end: Offset) {
         if !(self.start..=self.end).contains(&end) {
             return self.restart(end);
@@ -153,7 +162,7 @@ impl Outline {
         (self.end, self.timed_from) = (end, self.timed_from.min(end));
     }
 
-    /// A snapshot ends at `end`, so no later one needs the points up to there.
+    /// Drops the checkpoints up to `end`, which a snapshot has made obsolete.
     pub fn forget_before(&mut self, end: Offset) {
         while (self.points.front()).is_some_and(|first| first.end.offset <= end) {
             self.start = self.remove(0).end.offset;
@@ -161,17 +170,18 @@ impl Outline {
         self.voter_sets.retain(|set| set.offset >= self.start);
     }
 
-    /// The points apply to a state at this offset or a later one.
+    /// Returns the first offset that the checkpoints cover. They store deltas, so they can only be
+    /// applied to a state from this offset or later.
     pub(crate) fn start(&self) -> Offset {
         self.start
     }
 
-    /// Ascending.
+    /// Returns the checkpoints in offset order.
     pub(crate) fn points(&self) -> impl Iterator<Item = &Point> {
         self.points.iter().map(|point| &**point)
     }
 
-    /// Ascending.
+    /// Returns the observed voter sets in offset order.
     pub(crate) fn voter_sets(&self) -> &[LoggedSet] {
         &self.voter_sets
     }
@@ -206,7 +216,8 @@ impl Outline {
         }
     }
 
-    /// Removes a point whose neighbours are no further apart than the average.
+    /// Saves memory by merging two adjacent checkpoints. It picks a pair that covers no more log
+    /// bytes than the average pair.
     fn thin(&mut self) {
         let pairs = self.points.len() - 1;
         let average = 2 * self.log_bytes / pairs;
@@ -254,7 +265,7 @@ mod tests {
             base_sequence: 0,
             ..first
         };
-        // Producers are forgotten for their number, and after each pause for their silence.
+        // Producers are evicted by the count limit, and expire after each pause.
         let time = |offset: i64| Instant(0).plus_ms(offset.unsigned_abs() / 50 * 10);
         let limits = ProducerLimits {
             ids_max: 8,

@@ -1,14 +1,14 @@
-//! What the log knows of idempotent producers: who wrote which sequence numbers last, and where.
+//! Tracks the sequence numbers of idempotent producers.
 //!
-//! A pure function of the log's batches, observed in order; leader and followers keep the same. It
-//! tells a new batch from one that is there already and from one whose predecessor is missing
-//! (Kafka: `ProducerStateManager`, `ProducerAppendInfo`). It appends nothing, reads no clock and
-//! cannot undo: after a truncation it is made anew from the log.
+//! The state is derived from the log's batches in order, so leader and followers agree on it. It
+//! classifies a produced batch as new, duplicate or out of order (Kafka: `ProducerStateManager`,
+//! `ProducerAppendInfo`). It reads no clock and cannot be rolled back, so it is rebuilt from the
+//! log after a truncation.
 //!
-//! Bounded: of more than [`ProducerLimits::ids_max`] producers the one whose last batch is oldest
-//! is forgotten, and so is one that was silent for [`ProducerLimits::expiration_ms`]. Once anybody
-//! was forgotten, a producer that is not known may go on at any sequence number, as in Kafka;
-//! before that it must begin at 0, since what is missing is then known to be missing.
+//! The least recently active producer is evicted beyond [`ProducerLimits::ids_max`], and idle
+//! producers expire after [`ProducerLimits::expiration_ms`]. Until the first eviction, an unknown
+//! producer must start at sequence 0. Afterwards it may start anywhere, as in Kafka, because it
+//! could be an evicted one.
 
 use quorate_format::BatchHeader;
 use quorate_raft::{ErrorCode, Instant, Offset};
@@ -19,28 +19,28 @@ mod stored;
 
 pub(crate) use changes::ProducerChanges;
 
-/// Batches of one producer that can be told to be duplicates, as many as it may have in flight
-/// (Kafka: `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
+/// The number of recent batches kept per producer for duplicate detection, which equals its
+/// in-flight limit (Kafka: `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 pub const BATCHES_KEPT: usize = 5;
 
-/// Numbers that are remembered to be known, at most: half of all, so that a number ahead of the
-/// last one is never taken for one behind it.
+/// The maximum number of past sequence numbers that are recognized as duplicates. It is half the
+/// sequence space, so wraparound cannot make a future number look like a past one.
 const KNOWN_MAX: i64 = 1 << 30;
 
-/// No slot: the end of the list.
+/// The null index that terminates the linked list of slots.
 const NIL: u32 = u32::MAX;
 
-/// How much is remembered.
+/// Limits on the state kept for idempotent producers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerLimits {
-    /// Producers, at least 1; some 200 bytes each.
+    /// The maximum number of tracked producers, at least 1. Each uses about 200 bytes.
     pub ids_max: usize,
-    /// Silence after which a producer is forgotten, in ms.
+    /// The idle time after which a producer expires, in milliseconds.
     pub expiration_ms: u64,
 }
 
 impl Default for ProducerLimits {
-    /// 65,536 producers, and a day as in Kafka (`producer.id.expiration.ms`).
+    /// Returns limits of 65,536 producers and one day, Kafka's default `producer.id.expiration.ms`.
     fn default() -> Self {
         Self {
             ids_max: 65_536,
@@ -49,12 +49,12 @@ impl Default for ProducerLimits {
     }
 }
 
-/// A batch as its producer numbers it. Sequence numbers go from 0 to 2^31 - 1 and around.
+/// The producer ID, epoch and sequence range of a batch. Sequences wrap to 0 after 2^31 - 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerBatch {
-    /// Not negative.
+    /// The producer ID, which is never negative.
     pub producer_id: i64,
-    /// Not negative; a producer raises it to begin again at sequence 0.
+    /// The non-negative producer epoch. A producer bumps it to restart at sequence 0.
     pub producer_epoch: i16,
     /// Sequence number of the first record.
     pub first_sequence: i32,
@@ -63,8 +63,8 @@ pub struct ProducerBatch {
 }
 
 impl ProducerBatch {
-    /// The numbers of a batch; `None` if its producer is not idempotent, or the batch is the log's
-    /// own.
+    /// Extracts the producer fields of `header`. Returns `None` for control batches and
+    /// non-idempotent producers.
     #[must_use]
     pub fn of(header: &BatchHeader) -> Option<Self> {
         let is_numbered = header.producer_id >= 0
@@ -79,38 +79,38 @@ impl ProducerBatch {
         })
     }
 
-    /// Records in it.
+    /// Returns the number of records in the batch.
     fn count(&self) -> i64 {
         i64::from(steps(self.first_sequence, self.last_sequence)) + 1
     }
 }
 
-/// The sequence number `count` behind `sequence` (Kafka: `DefaultRecordBatch.incrementSequence`).
+/// Adds `count` to `sequence` with wraparound (Kafka: `DefaultRecordBatch.incrementSequence`).
 #[must_use]
 pub fn sequence_after(sequence: i32, count: i32) -> i32 {
     sequence.wrapping_add(count) & i32::MAX
 }
 
-/// How many numbers `to` is behind `from`, going up and around: 0 to 2^31 - 1.
+/// Returns the forward distance from `from` to `to`, modulo 2^31.
 fn steps(from: i32, to: i32) -> i32 {
     to.wrapping_sub(from) & i32::MAX
 }
 
-/// What a batch that is no fault is.
+/// The outcome of a successful producer sequence check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SequenceCheck {
-    /// The next one: append it.
+    /// The batch is next in sequence and should be appended.
     Next,
-    /// It is there already, here.
+    /// The batch is already in the log at the given offsets.
     Duplicate {
-        /// Offset of its first record.
+        /// The offset of the original batch's first record.
         base_offset: Offset,
-        /// Behind its last record.
+        /// The end offset (exclusive) of the original batch.
         end_offset: Offset,
     },
-    /// It was appended somewhere below this offset; where exactly is no longer known.
+    /// The batch is a duplicate whose exact offset is no longer tracked.
     Older {
-        /// Exclusive.
+        /// An exclusive upper bound on the original batch's offsets.
         below: Offset,
     },
 }
@@ -118,30 +118,30 @@ pub enum SequenceCheck {
 /// Why a batch must not be appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SequenceError {
-    /// Batches before it are missing, or it overlaps with what is there.
+    /// The batch leaves a sequence gap or overlaps earlier batches.
     #[error("producer {producer_id} sent sequence number {found}, but {expected} is next")]
     OutOfOrder {
-        /// Whose.
+        /// The producer that sent the batch.
         producer_id: i64,
-        /// What would be next.
+        /// The expected sequence number.
         expected: i32,
-        /// What came.
+        /// The batch's first sequence number.
         found: i32,
     },
-    /// A newer instance of the producer is at work.
+    /// The producer has been fenced by a newer epoch.
     #[error("producer {producer_id} sent epoch {found}, but its newest epoch is {current}")]
     OldEpoch {
-        /// Whose.
+        /// The producer that sent the batch.
         producer_id: i64,
-        /// Its newest epoch.
+        /// The producer's latest epoch.
         current: i16,
-        /// What came.
+        /// The producer epoch in the batch.
         found: i16,
     },
 }
 
 impl SequenceError {
-    /// What the producer is told.
+    /// Returns the Kafka error code for the Produce response.
     #[must_use]
     pub fn error_code(&self) -> ErrorCode {
         match self {
@@ -151,7 +151,7 @@ impl SequenceError {
     }
 }
 
-/// One of a producer's last batches.
+/// The sequence range and base offset of a producer's recent batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Kept {
     first: i32,
@@ -165,17 +165,17 @@ impl Kept {
     }
 }
 
-/// What is known of one producer.
+/// The tracked state of one idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Producer {
     id: i64,
     epoch: i16,
-    /// Oldest first; `kept_count` of them.
+    /// The most recent batches, oldest first. Only `kept_count` entries are valid.
     kept: [Kept; BATCHES_KEPT],
-    /// 1 to [`BATCHES_KEPT`].
+    /// The number of valid entries in `kept`, from 1 to [`BATCHES_KEPT`].
     kept_count: usize,
-    /// Sequence numbers of this epoch that are known to be in the log, back from the last one
-    /// without a gap; at most [`KNOWN_MAX`].
+    /// How many of the producer's most recent sequence numbers are known to be in the log without a
+    /// gap. Counts only the current producer epoch, and is capped at [`KNOWN_MAX`].
     known: i64,
 }
 
@@ -210,7 +210,7 @@ impl Producer {
         &self.kept[..self.kept_count]
     }
 
-    /// The offset of its last batch.
+    /// Returns the base offset of the producer's last batch.
     fn last_base(&self) -> Offset {
         self.kept[self.kept_count - 1].base
     }
@@ -219,7 +219,7 @@ impl Producer {
         sequence_after(self.kept[self.kept_count - 1].last, 1)
     }
 
-    /// Whether `batch` follows without a gap.
+    /// Returns whether `batch` has the same epoch and the next sequence number.
     fn continues(&self, batch: &ProducerBatch) -> bool {
         self.epoch == batch.producer_epoch && self.next_sequence() == batch.first_sequence
     }
@@ -247,7 +247,7 @@ impl Producer {
         })
     }
 
-    /// Where a batch that is not the next one is, if it is there for certain.
+    /// Locates `batch` in the log if it is certain to be a duplicate.
     fn find(&self, batch: &ProducerBatch) -> Option<SequenceCheck> {
         let same =
             |kept: &&Kept| (kept.first, kept.last) == (batch.first_sequence, batch.last_sequence);
@@ -258,8 +258,7 @@ impl Producer {
             });
         }
         let last = self.kept[self.kept_count - 1].last;
-        // Numbers from the batch's first to the last known one: all of them known, and the batch
-        // itself before the oldest that is kept.
+        // The batch must lie within the known run and end before the oldest kept batch.
         let back = i64::from(steps(batch.first_sequence, last)) + 1;
         let kept_back = i64::from(steps(self.kept[0].first, last)) + 1;
         let is_older = back <= self.known && back - batch.count() >= kept_back;
@@ -269,7 +268,7 @@ impl Producer {
     }
 }
 
-/// A producer that begins does so at sequence number 0.
+/// Checks that the first batch of a new producer or epoch starts at sequence 0.
 fn must_begin(batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
     if batch.first_sequence == 0 {
         return Ok(SequenceCheck::Next);
@@ -281,17 +280,17 @@ fn must_begin(batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
     })
 }
 
-/// A producer in its place in the order of last batches.
+/// A node in the LRU list of producers.
 #[derive(Clone, Debug)]
 struct Slot {
     producer: Producer,
-    /// When its last batch was observed here.
+    /// When this replica observed the producer's last batch.
     seen: Instant,
     older: u32,
     newer: u32,
 }
 
-/// All producers that are remembered.
+/// The bounded table of idempotent producer states.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Producers {
@@ -304,11 +303,11 @@ pub struct Producers {
 }
 
 impl Producers {
-    /// Those of a log that begins at `log_start` and has no batch yet. What was written before a
-    /// later start is not known.
+    /// Creates an empty table for a log that starts at `log_start`. Producers before that offset
+    /// are treated as evicted.
     ///
     /// # Panics
-    /// If `limits` allow no producer at all.
+    /// Panics if `limits.ids_max` is zero or at least `u32::MAX`.
     #[must_use]
     pub fn new(limits: ProducerLimits, log_start: Offset) -> Self {
         assert!(
@@ -330,29 +329,29 @@ impl Producers {
         self.limits
     }
 
-    /// Producers that are remembered.
+    /// Returns the number of tracked producers.
     #[must_use]
     pub fn count(&self) -> usize {
         self.slots.len()
     }
 
-    /// Whether this id is in use.
+    /// Returns whether `producer_id` is tracked.
     #[must_use]
     pub fn knows(&self, producer_id: i64) -> bool {
         self.by_id.contains_key(&producer_id)
     }
 
-    /// The offset of the last batch of a producer.
+    /// Returns the base offset of a producer's last batch.
     #[must_use]
     pub fn last_offset_of(&self, producer_id: i64) -> Option<Offset> {
         let slot = &self.slots[*self.by_id.get(&producer_id)? as usize];
         Some(slot.producer.last_base())
     }
 
-    /// Judges a batch that a producer sends.
+    /// Checks the epoch and sequence numbers of a produced batch.
     ///
     /// # Errors
-    /// If it must not be appended, and is not known to be there.
+    /// Fails if the batch is neither next in sequence nor a known duplicate.
     pub fn check(
         &mut self,
         now: Instant,
@@ -366,10 +365,10 @@ impl Producers {
         }
     }
 
-    /// A batch was appended at `base_offset`. All batches, in order.
+    /// Updates the producer state for an appended batch. Batches must be observed in log order.
     ///
-    /// One that does not follow (in a log that Kafka wrote, or of a producer that was forgotten)
-    /// begins the producer's state anew: nothing is claimed of what lies before it.
+    /// An out-of-sequence batch resets its producer's state. This can occur in a log written by
+    /// Kafka or after an eviction.
     pub fn observe(&mut self, now: Instant, header: &BatchHeader) {
         let Some(batch) = ProducerBatch::of(header) else {
             return;
@@ -393,12 +392,12 @@ impl Producers {
         self.link_newest(index);
     }
 
-    /// The states were made before the clock was known: their ages count from `now` on.
+    /// Restarts all idle timers at `now`, for state that was rebuilt without a clock.
     pub fn seen_all(&mut self, now: Instant) {
         self.slots.iter_mut().for_each(|slot| slot.seen = now);
     }
 
-    /// Whether both know the same, in the same order. Ages do not count.
+    /// Returns whether the tables are equal, including order but ignoring idle times.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         self.count() == other.count()
@@ -406,14 +405,14 @@ impl Producers {
             && self.iter().eq(other.iter())
     }
 
-    /// The producers, from the one whose last batch is oldest.
+    /// Iterates over the producers, least recently active first.
     fn iter(&self) -> impl Iterator<Item = &Producer> {
         let slot = |index: u32| self.slots.get(index as usize);
         let first = slot(self.oldest);
         std::iter::successors(first, move |at| slot(at.newer)).map(|slot| &slot.producer)
     }
 
-    /// Forgets whoever was silent for too long: they stand together at the old end.
+    /// Evicts expired producers from the old end of the LRU list.
     fn expire(&mut self, now: Instant) {
         while let Some(slot) = self.slots.get(self.oldest as usize)
             && now.ms_since(slot.seen) > self.limits.expiration_ms
@@ -422,7 +421,7 @@ impl Producers {
         }
     }
 
-    /// A place for a new producer, not linked yet.
+    /// Allocates an unlinked slot for `producer`, evicting the oldest if the table is full.
     fn insert(&mut self, producer: Producer) -> u32 {
         if self.slots.len() == self.limits.ids_max {
             self.forget_oldest();
@@ -468,7 +467,7 @@ impl Producers {
         self.newest = index;
     }
 
-    /// Whoever follows `index` in time; of none: the oldest of all.
+    /// Sets the `newer` link of slot `index`, or the list's oldest entry if `index` is `NIL`.
     fn set_newer(&mut self, index: u32, newer: u32) {
         match self.slots.get_mut(index as usize) {
             Some(slot) => slot.newer = newer,
@@ -476,7 +475,7 @@ impl Producers {
         }
     }
 
-    /// Whoever is before `index` in time; of none: the newest of all.
+    /// Sets the `older` link of slot `index`, or the list's newest entry if `index` is `NIL`.
     fn set_older(&mut self, index: u32, older: u32) {
         match self.slots.get_mut(index as usize) {
             Some(slot) => slot.older = older,

@@ -1,5 +1,5 @@
-//! Reads of what is below the flushed end, for lagging replicas and consumers. Blocking, for a
-//! background thread; never in the writer's way. Every batch is checked again on its way out.
+//! Reads of the durable log for lagging replicas and consumers. They block, so they run on a worker
+//! thread, independently of the writer. Every batch is validated before it is returned.
 
 use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
@@ -15,15 +15,15 @@ use quorate_ring::AlignedBuf;
 use std::io;
 use std::path::PathBuf;
 
-/// What is read beside the wanted bytes, so that one read of the disk mostly does: the rest of
-/// their first block, what stands between an entry of the index and them, and the batch behind
-/// them, which is looked at before it is found to be too much.
+/// Extra bytes read so that one disk read usually suffices. They cover block alignment, the
+/// distance from the index entry, and the following batch's header.
 const BESIDE_BYTES: usize = 4 * BLOCK_BYTES;
 
-/// Smaller reads need the kernel's read-ahead, and so the page cache.
+/// The size from which a read may bypass the page cache. Smaller reads need the kernel's
+/// read-ahead.
 pub const LARGE_READ_BYTES: usize = 512 << 10;
 
-/// One huge page. It holds the largest batch that Kafka's clients send by default.
+/// The size of the reusable read buffer: one huge page, enough for the largest default Kafka batch.
 const LARGE_WINDOW_BYTES: usize = 2 << 20;
 
 /// The state that a thread keeps from one read to the next.
@@ -33,59 +33,62 @@ pub struct ReadState {
     history: ReadHistory,
 }
 
-/// One planned read. A read that ends with its segment is continued by the next plan.
+/// A planned read of the log, to be run on a worker thread. If it stops at the end of a segment,
+/// the caller plans another read for the rest.
 #[derive(Clone, Debug)]
 pub struct ReadPlan {
     pub(crate) dir: PathBuf,
     /// Base offset of the segment.
     pub(crate) base: Offset,
-    /// Whether the segment was the last one: it may be active, so the page cache is not used.
+    /// Whether this was the last segment when the read was planned. That segment may still receive
+    /// writes, so it is read with direct I/O.
     pub(crate) is_last: bool,
     pub(crate) generation: Generation,
     pub(crate) start: Start,
     pub(crate) end_position: u64,
-    /// Of the segment's offsets; the first may begin before them.
+    /// The epochs that overlap the segment. The first may start before it.
     pub(crate) epochs: Vec<EpochStart>,
     pub(crate) from: Offset,
     pub(crate) below: Offset,
     pub(crate) max_bytes: usize,
-    /// The read of the next segment, if this one has too few bytes.
+    /// A follow-up read in the next segment, used if this segment yields less than `max_bytes`.
     pub(crate) then: Option<Box<ReadPlan>>,
     pub(crate) reader: Reader,
 }
 
-/// For whom a read is. That decides how it shares the disk with commits.
+/// The origin of a read, which determines how it shares the disk with commits.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
-    /// The node waits for the records.
+    /// The node itself, which is waiting for the records.
     Node,
     Consumer,
     /// A replica that catches up, or loads a snapshot.
     Replica,
     Scrub,
-    /// The next snapshot.
+    /// The job that builds the next snapshot.
     Snapshot,
 }
 
 /// Where a read begins.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Start {
-    /// Offset and position of a batch at or before `from`.
+    /// The base offset and file position of a batch at or before the requested offset.
     At((Offset, u64)),
-    /// To be found in the segment's `.index`.
+    /// The start position must be looked up in the segment's `.index` file.
     Indexed,
 }
 
 impl ReadPlan {
-    /// Truncations that had been carried out when the read was planned. If the index knows of more
-    /// when the result comes, the result is to be dropped, and an error is no fault of the log.
+    /// Returns the log generation in which the read was planned. If the log has been truncated
+    /// since, the result must be discarded, including any error.
     #[must_use]
     pub fn generation(&self) -> Generation {
         self.generation
     }
 
-    /// Whether the read is large, and no commit can depend on it.
+    /// Returns whether this is a large consumer read, which can be delayed without affecting
+    /// commits.
     #[must_use]
     pub fn may_wait(&self) -> bool {
         self.reader == Reader::Consumer && self.max_bytes >= LARGE_READ_BYTES
@@ -103,15 +106,15 @@ impl ReadPlan {
         self.reader
     }
 
-    /// Carries the read out. Blocks.
+    /// Runs the read, blocking the calling thread.
     ///
-    /// Gives whole batches from the one that holds `from`, at least one if it ends at or below
-    /// `below`, else nothing. Nothing that could not be checked is among them.
+    /// Returns complete, validated batches, starting with the one that contains `from`. The result
+    /// is empty only if that batch ends past `below`.
     ///
     /// # Errors
-    /// `Gone` if the segment no longer reaches so far. `Corrupt` if the CRC, offset or epoch of the
-    /// first batch, or of one on the way to it, is wrong. `Storage` if the disk failed. Of a log
-    /// that was cut since, any of them.
+    /// Returns `Gone` if the segment no longer contains the offset, `Corrupt` if a batch up to the
+    /// first requested one has a wrong CRC, offset or epoch, and `Storage` on an I/O error. A
+    /// concurrent truncation can cause any of these.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
         let mut once = ReadState {
             window: Some(AlignedBuf::zeroed(0)),
@@ -120,11 +123,11 @@ impl ReadPlan {
         self.run_with(disk, &mut once, &mut |_| true)
     }
 
-    /// Like [`Self::run`], for a thread that does many reads. `go_on` gets the size of each batch,
-    /// and can end the read after it.
+    /// Runs the read like [`Self::run`], reusing the buffer in `state`. `go_on` is called with the
+    /// size of each batch that was read, and returns `false` to stop early.
     ///
     /// # Errors
-    /// As [`Self::run`].
+    /// See [`Self::run`].
     pub fn run_with<D: Disk>(
         &self,
         disk: &D,
@@ -145,7 +148,7 @@ impl ReadPlan {
         Ok(buffer.freeze())
     }
 
-    /// Bytes of the segment that the read can give, at most.
+    /// Returns an upper bound on the bytes that this segment can contribute.
     fn bytes_left(&self) -> u64 {
         match self.start {
             Start::At((_, position)) => self.end_position.saturating_sub(position),
@@ -197,7 +200,8 @@ impl ReadPlan {
         next.inspect(|next| state.history.add(self.base, *next))
     }
 
-    /// The scanner is at the batch with offset `next`. Returns the offset after the last copy.
+    /// Copies batches to `out` and returns the offset after them. The scanner must be at offset
+    /// `next`.
     fn copy_batches<F: DiskFile>(
         &self,
         scanner: &mut Scanner<&F>,
@@ -224,13 +228,13 @@ impl ReadPlan {
         Ok(next)
     }
 
-    /// Whether the next batch fits after `taken` bytes. Only its header is read.
+    /// Returns whether the next batch fits after `taken` bytes. Only its header is read.
     fn has_room<F: DiskFile>(&self, scanner: &mut Scanner<&F>, taken: usize) -> bool {
         let room = self.max_bytes.saturating_sub(taken);
         room > 0 && matches!(scanner.peek(), Ok(Some(header)) if header.size <= room)
     }
 
-    /// The batch at `next`, checked; `None` at the end of the segment.
+    /// Reads and validates the batch at offset `next`. Returns `None` at the end of the segment.
     fn next_batch<'a, F: DiskFile>(
         &self,
         scanner: &'a mut Scanner<&F>,
@@ -248,7 +252,7 @@ impl ReadPlan {
         Ok(batch)
     }
 
-    /// The file that is read.
+    /// Returns the path of the segment to read.
     #[must_use]
     pub fn segment(&self) -> PathBuf {
         self.path()
@@ -258,8 +262,8 @@ impl ReadPlan {
         segment_path(&self.dir, self.base, SegmentFile::Log)
     }
 
-    /// Moves the scanner to a batch at or before `from`, and returns its offset. Without a sound
-    /// index that is the segment's first: a damaged index costs time, never records.
+    /// Seeks to a batch at or before `from` and returns its offset. Falls back to the segment start
+    /// if the index is damaged.
     fn find_start<D: Disk>(&self, disk: &D, scanner: &mut Scanner<&D::File>) -> Offset {
         let (offset, position) = match self.start {
             Start::At(start) => start,
@@ -285,7 +289,7 @@ impl ReadPlan {
         (header.last_offset() == entry.last_offset).then_some((header.base_offset, entry.position))
     }
 
-    /// Offset and epoch lie outside the CRC: they must be what the log has there.
+    /// Checks a batch's base offset and epoch, which its CRC does not cover.
     pub(crate) fn check_place(&self, header: &BatchHeader, next: Offset) -> Result<(), ReadFault> {
         if header.base_offset != next {
             let found = header.base_offset;

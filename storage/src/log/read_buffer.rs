@@ -10,7 +10,7 @@ const LARGE_BYTES: usize = 4 << 20;
 type Spare = Mutex<Vec<u8>>;
 
 thread_local! {
-    /// Only buffers in use keep it alive, so an idle node keeps no memory.
+    /// This thread's recycled buffer. The reference is weak, so an idle node frees the memory.
     static SPARE: RefCell<Weak<Spare>> = const { RefCell::new(Weak::new()) };
 }
 

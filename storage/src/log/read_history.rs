@@ -7,17 +7,17 @@
 use quorate_raft::Offset;
 use std::collections::VecDeque;
 
-/// These are 1 GiB of log by default.
+/// The number of recently read segments to track, 1 GiB of log by default.
 const SEGMENTS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct ReadHistory {
-    /// The base of a segment, and the end of the reads in it. The latest segment is first.
+    /// Each segment's base offset and the highest offset read in it, most recent first.
     segments: VecDeque<(Offset, Offset)>,
 }
 
 impl ReadHistory {
-    /// Whether a read of the segment at `base` has passed `offset` lately.
+    /// Returns whether a read of the segment at `base` has passed `offset` lately.
     pub(super) fn has(&self, base: Offset, offset: Offset) -> bool {
         offset < self.end_in(base)
     }

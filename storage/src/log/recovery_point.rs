@@ -1,21 +1,22 @@
-//! What a killed node need not read again: the file `quorate-proof.tmp`. It is written about once a
-//! segment. It names an offset before which everything is durable and committed, the lengths of the
-//! segments before the one that holds it, the newest records there that name the voters, and the
-//! producers at that offset. The next start reads the log from that segment on, if the others are
-//! as long as they were. They are checked in the background.
+//! The recovery point, `quorate-proof.tmp`, which bounds the log scan after a crash.
 //!
-//! The name ends in `.tmp` because releases up to 0.2.0 don't know the file, and remove such files
-//! when they start. So what they write is always read.
+//! It is written about once per segment. It stores an offset below which the log is durable and
+//! committed, the derived state there, and the lengths and latest voter sets of the earlier
+//! segments. If those lengths still match, recovery starts at the segment that contains the offset.
+//! The skipped segments are verified in the background.
+//!
+//! Releases up to 0.2.0 do not know the file but delete `.tmp` files at startup, so anything they
+//! write is always scanned.
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 4 | `QPRF` |
 //! | 4 | version 1 |
 //! | 8 | the offset |
-//! | 4 | count of segments, then for each its base offset (8) and its length (8) |
-//! | 4 | bytes of the records that name the voters, then these |
-//! | 4 | bytes of the producer states, then these |
-//! | 4 | CRC-32C of all that |
+//! | 4 | segment count, then each segment's base offset (8) and length (8) |
+//! | 4 | length of the voters batches, then the batches |
+//! | 4 | length of the derived state, then the state |
+//! | 4 | CRC-32C of all preceding bytes |
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};
@@ -30,10 +31,10 @@ use std::path::Path;
 pub(crate) const RECOVERY_POINT_NAME: &str = "quorate-proof.tmp";
 const MAGIC: u32 = u32::from_be_bytes(*b"QPRF");
 const VERSION: u32 = 1;
-/// A larger file is not read.
+/// The maximum size of the file that stores a [`RecoveryPoint`].
 const BYTES_MAX: usize = PRODUCERS_FILE_BYTES_MAX + 64 * 1024 * 1024;
 
-/// What a start after a kill need not read again.
+/// A checkpoint that lets crash recovery skip older segments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RecoveryPoint {
     pub at: Offset,
@@ -43,7 +44,7 @@ pub(crate) struct RecoveryPoint {
     pub producers: Vec<u8>,
 }
 
-/// What a [`RecoveryPoint`] is made of.
+/// The inputs of the job that writes a [`RecoveryPoint`].
 #[derive(Debug)]
 pub(crate) struct RecoveryPointPlan {
     pub segments: Vec<Offset>,
@@ -52,7 +53,8 @@ pub(crate) struct RecoveryPointPlan {
 }
 
 impl RecoveryPointPlan {
-    /// Writes the file, durably. Without room for it the next start takes longer, that is all.
+    /// Durably writes the recovery checkpoint. A full disk is ignored, because a missing checkpoint
+    /// only slows the next startup.
     pub(crate) fn run<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         let Some(segments) = lengths_if_all_there(disk, dir, &self.segments)? else {
             return Ok(());
@@ -121,15 +123,15 @@ impl RecoveryPoint {
         })
     }
 
-    /// Reads the file. `None` if there is none, or it is damaged: it only repeats what the segments
-    /// say.
+    /// Reads the recovery checkpoint. Returns `None` if it is missing or corrupt, in which case
+    /// recovery scans the whole log.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Option<Self> {
         let content = found(read_file(disk, &dir.join(RECOVERY_POINT_NAME), BYTES_MAX));
         Self::decode(&content.ok()??)
     }
 }
 
-/// Each segment's base offset and the length of its file.
+/// Returns the base offset and file length of each segment.
 pub(crate) fn segment_lengths<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -143,7 +145,8 @@ pub(crate) fn segment_lengths<D: Disk>(
     segments.iter().map(length).collect()
 }
 
-/// `None` if a segment is missing. That stops no node: it gets the segment from another voter.
+/// Returns the segment lengths, or `None` if a segment is missing. That is not fatal, because
+/// another voter can supply it.
 pub(crate) fn lengths_if_all_there<D: Disk>(
     disk: &D,
     dir: &Path,

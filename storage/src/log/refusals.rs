@@ -6,10 +6,11 @@ use quorate_raft::Offset;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Producers whose refusal is remembered. The oldest refusal goes first.
+/// The maximum number of producers whose latest rejected batch is remembered. The oldest rejection
+/// is evicted first.
 const PRODUCERS_MAX: usize = 16_384;
 
-/// The refusals. Copies share their memory until one changes.
+/// The latest refused batch of each idempotent producer. Clones are copy-on-write.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Refusals {
@@ -18,7 +19,7 @@ pub struct Refusals {
 }
 
 impl Refusals {
-    /// The last refusal of a producer, and the offset of its record.
+    /// Returns a producer's latest batch rejection, and the offset at which it was logged.
     #[must_use]
     pub fn get(&self, producer_id: i64) -> Option<(Offset, LoggedRefusal)> {
         let offset = self.by_producer.get(&producer_id)?;

@@ -1,5 +1,4 @@
-//! Reads a segment file batch by batch, each checked by its CRC. Serves recovery, reads,
-//! truncation, verify and dump; decides nothing about what it finds.
+//! A sequential, CRC-checking batch reader, shared by recovery, reads, truncation and the tools.
 
 use crate::disk::{DiskFile, is_retriable};
 use crate::segment::{BLOCK_BYTES, block_floor};
@@ -8,13 +7,13 @@ use quorate_ring::{AlignedBuf, Mapped};
 use std::io;
 use std::ops::Deref;
 
-/// Bytes read at once: enough for most reads, and fast to begin with.
+/// The default read buffer size: large enough for most reads, yet quick to fill.
 pub(crate) const WINDOW_BYTES: usize = 256 * 1024;
 
-/// How often a read that was interrupted or cut short is done again.
+/// The maximum number of attempts when a read is interrupted or short.
 const ATTEMPTS_MAX: usize = 64;
 
-/// Bytes of a finished file that are mapped at once.
+/// The number of bytes of an immutable file that are memory-mapped at a time.
 const MAP_BYTES: u64 = 64 << 20;
 
 /// Why a scan stopped.
@@ -22,11 +21,11 @@ const MAP_BYTES: u64 = 64 << 20;
 pub(crate) enum ScanError {
     /// The disk failed.
     Io(io::Error),
-    /// What stands at the scanner's position is not a whole batch.
+    /// The bytes at the scanner's position are not a valid batch.
     Fault(BatchError),
 }
 
-/// One batch and where it stands.
+/// A validated batch and its file position.
 #[derive(Debug)]
 pub(crate) struct Scanned<'a> {
     pub position: u64,
@@ -34,36 +33,35 @@ pub(crate) struct Scanned<'a> {
     pub bytes: &'a [u8],
 }
 
-/// Walks over the batches of a file. Reads whole aligned blocks, so direct files serve as well.
+/// A sequential reader of a file's batches. It reads aligned blocks, so it supports direct I/O.
 #[derive(Debug)]
 pub(crate) struct Scanner<R> {
     file: R,
-    /// Batches end here at the latest.
+    /// The file position at which the scan ends.
     limit: u64,
     position: u64,
     window: AlignedBuf,
     window_start: u64,
     window_filled: usize,
-    /// Bytes of one read from the file, at most.
+    /// The maximum size of a single read.
     step: usize,
-    /// Stands in for the window.
+    /// A memory map that, if present, is used instead of `window`.
     map: Option<Mapped>,
     maps: bool,
 }
 
 impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
-    /// A scanner of the bytes from `position` to `limit`, or to the end of the file if that is
-    /// first.
+    /// Creates a scanner from `position` to `limit` or the end of the file, whichever comes first.
     pub(crate) fn new(file: R, position: u64, limit: u64) -> io::Result<Self> {
         Self::of_some(file, position, limit, WINDOW_BYTES)
     }
 
-    /// The same for who wants about `bytes` of them only, and reads no more than that at once.
+    /// Creates a scanner whose buffer is sized for reading about `bytes`.
     pub(crate) fn of_some(file: R, position: u64, limit: u64, bytes: usize) -> io::Result<Self> {
         Self::reusing(AlignedBuf::zeroed(0), file, position, limit, bytes)
     }
 
-    /// The same with the window of an earlier scanner.
+    /// Creates a scanner that reuses the buffer `window`.
     pub(crate) fn reusing(
         mut window: AlignedBuf,
         file: R,
@@ -90,7 +88,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         })
     }
 
-    /// Reads about `bytes` at once, however large the window or a batch is.
+    /// Limits each disk read to `bytes`, rounded up to whole blocks.
     pub(crate) fn set_step(&mut self, bytes: usize) {
         self.step = bytes.max(1).next_multiple_of(BLOCK_BYTES);
     }
@@ -100,22 +98,22 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         self.position = position;
     }
 
-    /// The window, for the next scanner.
+    /// Returns the read buffer for reuse.
     pub(crate) fn into_window(self) -> AlignedBuf {
         self.window
     }
 
-    /// The file that is read.
+    /// Returns the file that is read.
     pub(crate) fn file(&self) -> &R::Target {
         &self.file
     }
 
-    /// Where the next batch begins, or the one that is faulty.
+    /// Returns the position of the next batch, or of the invalid batch after an error.
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
 
-    /// Reads the bytes up to `end` at once, as far as the window holds them.
+    /// Prefetches the file up to position `end`, or as much of that as fits in the buffer.
     pub(crate) fn read_ahead_to(&mut self, end: u64) -> Result<(), ScanError> {
         let room = self.window.len().saturating_sub(BLOCK_BYTES) as u64;
         match end.min(self.limit).saturating_sub(self.position).min(room) {
@@ -124,7 +122,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         }
     }
 
-    /// The header of the next batch, whose CRC is not checked yet.
+    /// Returns the next batch's header without advancing or checking its CRC.
     pub(crate) fn peek(&mut self) -> Result<Option<BatchHeader>, ScanError> {
         let left = self.limit.saturating_sub(self.position);
         if left == 0 {
@@ -146,10 +144,10 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         Ok(Some(header))
     }
 
-    /// The next batch; `None` exactly at the limit.
+    /// Reads and validates the next batch. Returns `None` at the limit.
     ///
     /// # Errors
-    /// `Fault` if there is no whole batch; the position stays.
+    /// Returns `Fault`, without advancing, if the batch is incomplete or corrupt.
     pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
         let Some(header) = self.peek()? else {
             return Ok(None);
@@ -167,7 +165,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         }))
     }
 
-    /// Makes `count` bytes from the position on available and returns where in the window they are.
+    /// Buffers the next `count` bytes and returns their index in the buffer.
     fn load(&mut self, count: usize) -> Result<usize, ScanError> {
         let window_end = self.window_start + self.window_filled as u64;
         if self.position < self.window_start || self.position + count as u64 > window_end {
@@ -176,12 +174,13 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         Ok((self.position - self.window_start) as usize)
     }
 
-    /// Reads through a memory map if `maps`. That is only for finished files, and never for a node.
+    /// Enables memory-mapped reads if `maps` is set. Only tools may use this, on files that no
+    /// longer change.
     pub(crate) fn mapping(self, maps: bool) -> Self {
         Self { maps, ..self }
     }
 
-    /// Keeps the blocks from the position on, so that none is read twice.
+    /// Refills the buffer to cover `count` bytes, keeping blocks that were already read.
     fn refill(&mut self, count: usize) -> io::Result<()> {
         let start = block_floor(self.position);
         if self.maps {
@@ -222,11 +221,11 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     }
 }
 
-/// Fills the first `wanted` bytes of `buf` from `start` on, which must be there. A short read is
-/// done again from the start, as a direct file can't be read from the middle of a block.
+/// Reads at least `wanted` bytes at `start`. A short read restarts from the beginning, because
+/// direct I/O cannot resume mid-block.
 ///
 /// # Errors
-/// `UnexpectedEof` if the file is shorter; else what the file system says.
+/// Returns `UnexpectedEof` if the file is too short, or any other I/O error.
 pub(crate) fn read_blocks(
     file: &impl DiskFile,
     buf: &mut [u8],

@@ -1,23 +1,20 @@
-//! Sealing: giving the log an exact end on disk. Roll, clean stop, truncation and recovery all come
-//! through here, so the bytes behind the end of the log are zeros in a fresh file, always.
+//! Sealing: truncates a segment to its last batch, after which it is never appended to.
 //!
-//! This matters: a follower cuts 100..101 of epoch 7 and gets a new 100 of epoch 6 with the same
-//! size. Were the old bytes still behind it, a crash would bring the old 101 back: continuous, with
-//! a valid checksum and a rising epoch, and false.
+//! Rolls, shutdown, truncation and recovery all seal, and appends resume in a fresh file. So only
+//! zeros ever follow the log end. To see why that matters, suppose that a follower truncates
+//! offsets 100 and 101 of epoch 7, then writes a same-sized batch 100 of epoch 6 in place. A crash
+//! would resurrect the old 101, with a contiguous offset, a valid CRC and a rising epoch.
 //!
-//! Order, each step durable before the next:
-//! 1. segments behind the end are unlinked, highest first, the directory flushed after each
-//! 2. the last segment is cut to its exact end and flushed: its marks are gone, it is sealed
-//! 3. (not at a clean stop) a zeroed spare is renamed to the end offset; the directory is flushed
+//! Each step is durable before the next, so a crash always leaves a prefix of the log:
+//! 1. Unlink the segments past the end, highest first, flushing the directory after each.
+//! 2. Truncate the last segment to its exact end, which removes its marks, and flush it.
+//! 3. Unless shutting down, rename the preallocated spare to the end offset and flush the
+//!    directory.
 //!
-//! A crash between any two leaves whole sealed segments that are a prefix of the log.
-//!
-//! A roll, which commits wait for, flushes only once: the spare is renamed and the directory
-//! flushed, while the first group is written to it already. The full segment is cut and flushed in
-//! the background, before the next roll. After a crash in between, the last but one segment still
-//! has its marks, and recovery seals it where its newest one says.
-//!
-//! So a crash may leave a spare with parts of a group in it, and where they can be is zeroed again.
+//! Commits wait for a roll, so a roll does step 3 first, concurrently with the first write to the
+//! new segment. The full segment is sealed in the background before the next roll. A crash can
+//! therefore leave marks in the second-to-last segment, which recovery then seals, or part of a
+//! write group in the spare, which recovery zeroes.
 
 use crate::disk::replace::is_no_room;
 use crate::disk::reserve::{self, RESERVE_NAME};
@@ -32,15 +29,16 @@ use std::sync::Arc;
 /// Where the log ends on disk.
 #[derive(Clone, Debug)]
 pub(crate) struct SealAt<F> {
-    /// The segment that the end is in.
+    /// The base offset of the segment that contains the log end.
     pub segment: Offset,
-    /// Its file, if it is open.
+    /// The segment's file, if it is already open.
     pub file: Option<Arc<F>>,
     /// Byte of the segment where the last batch ends.
     pub position: u64,
 }
 
-/// Steps 1 and 2. `segments` are the base offsets of all segments, ascending.
+/// Removes later segments and durably truncates the log at `at`. `segments` lists all base offsets,
+/// ascending.
 pub(crate) fn seal<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -57,11 +55,11 @@ pub(crate) fn seal<D: Disk>(
         }
     };
     cut(&*file, &path, at.position)?;
-    // In any case: an earlier attempt may have cut the file and not lived to flush it.
+    // Always flush, because an earlier attempt may have crashed after truncating.
     file.sync_all().during(Operation::Flush, &path)
 }
 
-/// Cuts a segment to its exact end; durable once the file is flushed.
+/// Truncates a segment file to `position`. The caller must flush the file to make that durable.
 pub(crate) fn cut<F: DiskFile>(file: &F, path: &Path, position: u64) -> Result<(), StorageError> {
     let bytes = file.len().during(Operation::Read, path)?;
     assert!(position <= bytes, "{position} of {bytes}");
@@ -72,25 +70,25 @@ pub(crate) fn cut<F: DiskFile>(file: &F, path: &Path, position: u64) -> Result<(
         .map_err(|source| StorageError::new(Operation::SetLen, path, position, source))
 }
 
-/// A segment that is full and has its successor: what is left to do for it.
+/// A segment that is no longer active but still needs sealing and indexing.
 #[derive(Debug)]
 pub(crate) struct Unfinished<F> {
     pub file: Arc<F>,
-    /// Byte where its last batch ends. It is not cut there yet.
+    /// The file position where the last batch ends.
     pub position: u64,
-    /// Not written.
+    /// The index contents that remain to be written.
     pub indexes: IndexFiles,
 }
 
 impl<F: DiskFile> Unfinished<F> {
-    /// Cuts it to its exact end, durably.
+    /// Durably truncates the segment to its last batch.
     pub(crate) fn seal(&self, dir: &Path) -> Result<(), StorageError> {
         let path = segment_path(dir, self.indexes.base, SegmentFile::Log);
         cut(&*self.file, &path, self.position)?;
         self.file.sync_all().during(Operation::Flush, &path)
     }
 
-    /// Seals it and writes the indexes.
+    /// Seals the segment and writes its indexes.
     pub(crate) fn finish<D: Disk<File = F>>(
         &self,
         disk: &D,
@@ -101,9 +99,8 @@ impl<F: DiskFile> Unfinished<F> {
     }
 }
 
-/// Step 1: removes all segments with a base offset above `last`. Each is gone for good before the
-/// one below it is touched: a file system may keep removals in any order, and a hole in the middle
-/// would look like a lost segment.
+/// Removes the segments after `last`, highest first. Each removal is flushed, because reordered
+/// removals could leave a gap that looks like data loss.
 pub(crate) fn unlink_behind<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -125,7 +122,7 @@ pub(crate) fn unlink_behind<D: Disk>(
     Ok(())
 }
 
-/// Step 3: makes the spare the active segment at `base`, replacing an empty one of that name.
+/// Durably renames the preallocated segment to `base`, replacing any empty segment of that name.
 pub(crate) fn activate<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<(), StorageError> {
     let from = dir.join(SPARE_NAME);
     let to = segment_path(dir, base, SegmentFile::Log);
@@ -140,8 +137,8 @@ pub(crate) fn activate<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<()
     disk.sync_dir(dir).during(Operation::FlushDir, dir)
 }
 
-/// Writes the index files of a sealed segment. Nothing depends on them being whole after a crash:
-/// recovery compares them with the segment.
+/// Writes the index files of a sealed segment. The writes need not be atomic, because crash
+/// recovery checks the indexes against the segment.
 pub(crate) fn write_indexes<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -1,7 +1,8 @@
-//! Where in which segment an offset is: the sparse index in memory. Owned by whoever plans reads;
-//! kept up to date by the writer's events. Bounded: one entry per 4 KiB of the newest part of the
-//! log, and a few words per segment. Older offsets are looked up in the segment's `.index` by
-//! whoever carries the read out.
+//! The sparse in-memory index from offsets to segment positions.
+//!
+//! It follows the writer's events and is used to plan reads. To bound memory, only recent segments
+//! keep entries, one per 4 KiB. Older offsets are looked up in the `.index` file when the read
+//! runs.
 
 use crate::error::ReadError;
 use crate::log::ages::Ages;
@@ -12,39 +13,41 @@ use crate::segment::parse_segment_name;
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetRange, epochs_from};
 use std::path::{Path, PathBuf};
 
-/// Bytes of log between two entries, at least. A read scans at most so many in vain.
+/// The minimum number of log bytes between index entries.
 pub(crate) const ENTRY_INTERVAL_BYTES: u64 = 4 * 1024;
 
-/// Entries that are kept in memory, about: of half a gibibyte of log. Those of the active segment,
-/// and of one whose `.index` is not written yet, are always among them.
+/// The approximate limit on in-memory entries, which covers 512 MiB of log. The newest two segments
+/// always keep theirs, because they may have no `.index` file yet.
 pub(crate) const ENTRIES_MAX: usize = 128 * 1024;
 
-/// The sparse index of the whole log below its flushed end.
+/// A sparse in-memory index from offsets to segment positions, covering the durable part of the
+/// log.
 #[derive(Clone, Debug)]
 pub struct SegmentIndex {
     dir: PathBuf,
     generation: Generation,
     log_start: Offset,
     flushed_end: Offset,
-    /// Ascending. The last may be the active one.
+    /// The segments in offset order. The last may be active.
     segments: Vec<IndexedSegment>,
-    /// Where each epoch begins, ascending. What a read finds must have them.
+    /// The epoch start offsets, ascending, against which reads are validated.
     epochs: Vec<EpochStart>,
-    /// End positions of all segments together.
+    /// The total data size of all segments.
     bytes: u64,
-    /// Segments that were truncated, and how many of their bytes may be gone.
+    /// The base offset of each truncated segment, with an upper bound on the bytes that it lost.
     cuts: Vec<(Offset, u64)>,
-    /// As the start found them, until the replica takes them.
+    /// The record ages loaded at startup, held until the replica takes them.
     pub(crate) ages: Ages,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct IndexedSegment {
     pub base: Offset,
-    /// Byte where the last known batch ends; the file may have been cut before it.
+    /// The file position where the last indexed batch ends. After a truncation, the file may be
+    /// shorter.
     pub end_position: u64,
-    /// Offset and position of some batches, ascending; the first is the segment's first. Empty if
-    /// they are to be looked up in `.index`.
+    /// Sparse index entries (batch offset and file position) in ascending order, starting with the
+    /// segment's first batch. If empty, lookups use the `.index` file.
     pub entries: Vec<(Offset, u64)>,
 }
 
@@ -57,7 +60,7 @@ impl IndexedSegment {
         }
     }
 
-    /// Of a segment with an `.index` that holds `bytes` of batches.
+    /// Creates the index of a sealed segment of size `bytes`, whose lookups use its `.index` file.
     pub(crate) fn sealed(base: Offset, bytes: u64) -> Self {
         Self {
             base,
@@ -66,7 +69,7 @@ impl IndexedSegment {
         }
     }
 
-    /// Adds bytes from a batch boundary on.
+    /// Records appended batches, adding an index entry if one is due.
     pub(crate) fn add(&mut self, offset: Offset, position: u64, end_position: u64) {
         let is_due = (self.entries.last())
             .is_none_or(|(_, last)| position.saturating_sub(*last) >= ENTRY_INTERVAL_BYTES);
@@ -102,13 +105,13 @@ impl SegmentIndex {
         }
     }
 
-    /// The ages of the records, as the start found them.
+    /// Takes the record ages that were loaded at startup.
     #[doc(hidden)]
     pub fn take_ages(&mut self) -> Ages {
         std::mem::take(&mut self.ages)
     }
 
-    /// Takes note of what the writer did. Every event, in order.
+    /// Applies a log writer event. Every event must be applied, in order.
     pub fn on_event(&mut self, event: &LogEvent) {
         match event {
             LogEvent::Flushed(flushed) => self.on_flushed(flushed),
@@ -176,39 +179,38 @@ impl SegmentIndex {
         self.flushed_end = end;
     }
 
-    /// Bytes of all batches below the flushed end. After a truncation the segment that was cut may
-    /// count with what it had before.
+    /// Returns the size of the durable log. This may be an overestimate after a truncation.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Bytes that the log surely has. Retention must not count records that were truncated.
+    /// Returns a lower bound on the log's size, so that retention never counts truncated records.
     pub(crate) fn least_bytes(&self) -> u64 {
         let doubtful = self.cuts.iter().map(|(_, bytes)| bytes).sum();
         self.bytes.saturating_sub(doubtful)
     }
 
-    /// Directory of the log.
+    /// Returns the directory of the log.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The segments that have a successor: base offset, that of the next one, and bytes.
+    /// Returns the base offset, end offset and size of every segment except the last.
     pub(crate) fn followed_segments(&self) -> impl Iterator<Item = (Offset, Offset, u64)> + '_ {
         let pairs = self.segments.windows(2);
         pairs.map(|pair| (pair[0].base, pair[1].base, pair[0].end_position))
     }
 
-    /// Base offset of the segment that holds `offset`, or of the last one before it.
+    /// Returns the base offset of the segment that holds `offset`, or of the last one before it.
     #[must_use]
     pub fn segment_of(&self, offset: Offset) -> Option<Offset> {
         let after = self.segments.partition_point(|one| one.base <= offset);
         Some(self.segments[after.checked_sub(1)?].base)
     }
 
-    /// The epoch of the last record before `offset`, if it is in the log.
+    /// Returns the epoch of the last record before `offset`, if it is in the log.
     #[must_use]
     pub fn epoch_before(&self, offset: Offset) -> Option<Epoch> {
         let begun = |entry: &EpochStart| entry.start_offset < offset;
@@ -216,7 +218,7 @@ impl SegmentIndex {
         Some(self.epochs[count.checked_sub(1)?].epoch)
     }
 
-    /// Bytes of the log from `offset` on, about.
+    /// Estimates the size of the log from `offset` on.
     #[must_use]
     pub fn bytes_from(&self, offset: Offset) -> u64 {
         let after = self.segments.partition_point(|one| one.base <= offset);
@@ -235,29 +237,30 @@ impl SegmentIndex {
         later + within
     }
 
-    /// First offset of the log.
+    /// Returns the first offset of the log.
     #[must_use]
     pub fn log_start(&self) -> Offset {
         self.log_start
     }
 
-    /// End of what can be read here (exclusive).
+    /// Returns the end offset (exclusive) of the durable log.
     #[must_use]
     pub fn flushed_end(&self) -> Offset {
         self.flushed_end
     }
 
-    /// Truncations so far. A read that was planned in an older generation may hold records that are
-    /// gone: its result is dropped.
+    /// Returns the log generation, which each truncation advances. Results of reads planned in an
+    /// older generation must be discarded.
     #[must_use]
     pub fn generation(&self) -> Generation {
         self.generation
     }
 
-    /// Plans a read of whole batches from the one that holds `from`, about `max_bytes` of them but
-    /// at least one, all of them ending at or below `below`.
+    /// Plans a read of about `max_bytes` of whole batches, starting with the batch that contains
+    /// `from`. The first batch is read even if it is larger. Batches that end past `below` are
+    /// excluded.
     ///
-    /// `None` if `from` is below the log start, or not below both `below` and the flushed end.
+    /// Returns `None` if `from` is outside the durable log or is not less than `below`.
     #[must_use]
     pub fn plan(&self, from: Offset, max_bytes: usize, below: Offset) -> Option<ReadPlan> {
         let below = below.min(self.flushed_end);
@@ -310,8 +313,8 @@ impl SegmentIndex {
         Some(plan.by(Reader::Consumer))
     }
 
-    /// The repair of the segment that holds `offset`, if all of its records before `committed` are
-    /// to stay. `None`: not yet.
+    /// Plans a repair of the segment that contains `offset`. Returns `None` until the whole segment
+    /// is below `committed`.
     #[must_use]
     pub fn repair(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
         let base = self.segment_of(offset)?;
@@ -323,8 +326,8 @@ impl SegmentIndex {
         (end <= committed).then_some(SegmentRepair { plan, end, is_part })
     }
 
-    /// The repair of only the records before `committed`, in a segment that goes on after them.
-    /// `None`: `offset` is not among them.
+    /// Plans a repair of a segment that is only partly committed, covering its records below
+    /// `committed`. Returns `None` if `offset` is uncommitted or its segment is fully committed.
     #[doc(hidden)]
     #[must_use]
     pub fn repair_in_place(&self, offset: Offset, committed: Offset) -> Option<SegmentRepair> {
@@ -336,9 +339,11 @@ impl SegmentIndex {
         })
     }
 
-    /// The records that a failed read could not give: from the batch at fault to where the index
-    /// knows the next batch. `None` if the disk did not fail, or nobody knows where. A segment
-    /// that is gone counts too, so the caller must rule out a trim or truncation since the read.
+    /// Returns the range of offsets that `error` makes unreadable. The range ends at the next
+    /// indexed batch. Returns `None` if the error does not indicate a damaged segment.
+    ///
+    /// A missing segment counts as damage, so the caller must rule out a concurrent trim or
+    /// truncation.
     #[must_use]
     pub fn unreadable(&self, error: &ReadError) -> Option<OffsetRange> {
         let first = match error {
@@ -369,7 +374,7 @@ impl SegmentIndex {
         (first < end).then_some(OffsetRange { first, end })
     }
 
-    /// The epochs of the offsets from `from` to `end`.
+    /// Returns the epochs of the offsets from `from` to `end`.
     fn epochs_between(&self, from: Offset, end: Offset) -> Vec<EpochStart> {
         let starts = |offset: Offset| {
             self.epochs
@@ -380,7 +385,7 @@ impl SegmentIndex {
     }
 }
 
-/// Forgets the entries of all but the newest segments, which have about `max` together.
+/// Drops the entries of older segments, keeping about `max` in total.
 pub(crate) fn keep_newest_entries(segments: &mut [IndexedSegment], max: usize) {
     let mut kept = 0;
     // The newest two are kept whatever they have: the index of the last but one may not be written.

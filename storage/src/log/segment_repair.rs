@@ -1,10 +1,9 @@
-//! Repairs a segment with damaged records: its sound batches stay as they are, and the others come
-//! from somebody who has them.
+//! Repairs a segment by replacing corrupt batches with copies from another replica.
 //!
-//! Every replica has the same bytes, so each batch says where the next one begins. A sealed segment
-//! is written anew beside the old one, and takes its name when it is whole and durable. In the
-//! active segment, and in one with uncommitted records, the damaged batches are overwritten where
-//! they stand. A crash leaves them damaged then, as they were.
+//! All replicas store identical bytes, so a fetched batch also reveals where the next one starts. A
+//! sealed segment is rebuilt in a temporary file and renamed into place once durable. An active or
+//! partly committed segment is patched in place, where a crash at worst leaves the same batches
+//! corrupt.
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::error::{Context, Operation, StorageError};
@@ -17,67 +16,68 @@ use quorate_raft::Offset;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-/// The repair of one segment.
+/// A plan to replace the corrupt batches of one segment with copies from another replica.
 #[derive(Clone, Debug)]
 pub struct SegmentRepair {
-    /// Reads the segment.
+    /// The read plan that covers the segment.
     pub(crate) plan: ReadPlan,
     /// Where the repair ends (exclusive).
     pub(crate) end: Offset,
-    /// The segment goes on after `end`, with records that may be truncated meanwhile.
+    /// Whether the segment has records after `end`, which may be truncated during the repair.
     pub(crate) is_part: bool,
 }
 
-/// What came of a repair.
+/// The outcome of a segment repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repaired {
-    /// All records can be read again. So many batches came from elsewhere.
+    /// All records are readable again.
     Whole {
-        /// 0: nothing was wrong any more.
+        /// The number of batches fetched from other replicas, or 0 if no damage was found.
         batches: u64,
     },
-    /// Nobody gave the record at this offset.
+    /// The repair is incomplete and stopped at this offset.
     Lacking(Offset),
 }
 
-/// Gives whole committed batches from the one at an offset on, as another replica has them.
+/// A callback that fetches committed batches from another replica, starting at an offset.
 pub type FetchRecords<'a> = &'a mut dyn FnMut(Offset) -> Option<Bytes>;
 
-/// Takes a batch, where it belongs, and whether it came from elsewhere.
+/// A callback that receives a batch, its file position, and whether it was fetched from a peer.
 pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Result<(), StorageError>;
 
-/// How far the batches of a segment could be had.
+/// The offset and file position that a repair pass reached.
 pub(crate) struct Walked {
     pub next: Offset,
     pub position: u64,
-    /// Batches that came from elsewhere.
+    /// The number of batches fetched from other replicas.
     pub fetched: u64,
 }
 
 impl SegmentRepair {
-    /// Base offset of the segment.
+    /// Returns the base offset of the segment.
     #[must_use]
     pub fn base(&self) -> Offset {
         self.plan.base
     }
 
-    /// Directory of the log.
+    /// Returns the directory of the log.
     #[doc(hidden)]
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.plan.dir
     }
 
-    /// Where the repair ends (exclusive): with the segment, or with its committed records.
+    /// Returns the repair's end offset (exclusive): the end of the segment or of its committed
+    /// part.
     #[must_use]
     pub fn end(&self) -> Offset {
         self.end
     }
 
-    /// Carries the repair out. Blocks.
+    /// Runs the repair, blocking the calling thread.
     ///
     /// # Errors
-    /// If the disk does not take the repaired segment. The old one stays as it is.
+    /// Fails if the repaired data cannot be written. Intact batches are preserved.
     pub fn run<D: Disk>(
         &self,
         disk: &D,
@@ -123,8 +123,7 @@ impl SegmentRepair {
         done
     }
 
-    /// The writer goes on with the last block, also after a truncation. So that one stays, unless
-    /// the segment is sealed.
+    /// Overwrites corrupt batches in place, except in the last block, which the writer may rewrite.
     fn repair_active<D: Disk>(
         &self,
         disk: &D,
@@ -162,7 +161,7 @@ impl SegmentRepair {
         }
     }
 
-    /// Gives each batch of the segment to `emit`, from the file or from elsewhere.
+    /// Passes each batch of the segment to `emit`, fetching corrupt ones from a peer.
     fn walk<F: DiskFile>(
         &self,
         file: &F,
@@ -179,7 +178,8 @@ impl SegmentRepair {
         }
     }
 
-    /// The same for a segment whose length is not known. It stops at a batch that nobody has.
+    /// Passes local or fetched batches to `emit` until one is unavailable. The segment's length
+    /// need not be known.
     pub(crate) fn walk_batches<F: DiskFile>(
         &self,
         file: &F,

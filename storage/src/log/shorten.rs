@@ -12,16 +12,17 @@ use quorate_format::LogIdentity;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 use std::path::Path;
 
-/// Lets the log begin later, at a segment's base.
+/// The job that advances the log start to a segment boundary.
 #[derive(Debug)]
 pub(crate) struct Trim {
     pub start: OffsetAndEpoch,
-    /// Segments before it.
+    /// The base offsets of the segments to remove.
     pub segments: Vec<Offset>,
 }
 
 impl Trim {
-    /// The removals may become durable in any order: what comes back is known to be left over.
+    /// Stores the new log start, then removes the segments. Their order does not matter, because
+    /// recovery ignores segments before the start.
     pub(crate) fn run<D: Disk>(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         let start = LogStart {
             at: self.start,
@@ -44,10 +45,10 @@ pub(crate) struct Replace<D: Disk> {
     pub at: OffsetAndEpoch,
     pub generation: Generation,
     pub segments: Vec<Offset>,
-    /// The next active segment, or what there is of it.
+    /// The next active segment, which may be only partly preallocated.
     pub spare: NextSegment<D>,
     pub identity: LogIdentity,
-    /// The snapshot names the voters, and the log's identity does not say so yet.
+    /// Whether `quorate-log` must first be updated to declare that the log stores its voter set.
     pub names_voters: bool,
 }
 
@@ -58,7 +59,7 @@ pub(crate) enum NextSegment<D: Disk> {
 }
 
 impl<D: Disk> Replace<D> {
-    /// Gives the new active segment.
+    /// Replaces the log and returns the new active segment.
     pub(crate) fn run(self, disk: &D, dir: &Path) -> Result<Spare<D::File>, StorageError> {
         if self.names_voters {
             write_log_names_voters(disk, dir, self.identity)?;
@@ -86,7 +87,7 @@ impl<D: Disk> Replace<D> {
     }
 }
 
-/// Removes all segments, and what other files say of them.
+/// Removes all segments, and resets the recorded log end and the epoch checkpoint.
 pub(crate) fn remove_log<D: Disk>(
     disk: &D,
     dir: &Path,

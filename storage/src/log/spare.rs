@@ -1,4 +1,8 @@
-//! The next segment, before it has a name of its own. It has its full length, and reads as zeros.
+//! Preallocates the next segment, called the *spare*.
+//!
+//! A spare has its full length, reads as zeros and contains mark 0. It is built in small steps as
+//! `segment.spare.tmp` and renamed to `segment.spare` once durable, so a roll only needs one more
+//! rename.
 
 use crate::disk::reserve::{self, RESERVE_NAME};
 use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_blocks};
@@ -10,7 +14,7 @@ use quorate_ring::AlignedBuf;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A durable spare.
+/// A durable, preallocated segment file that is ready to become active.
 #[derive(Debug)]
 pub(crate) struct Spare<F> {
     pub file: Arc<F>,
@@ -24,7 +28,7 @@ impl<F: DiskFile> Spare<F> {
         self.zeros_end >= self.layout.data_bytes()
     }
 
-    /// Continues with the zeros that were left out. They change nothing that a read can see.
+    /// Resumes zero-filling that was skipped. This does not change the file's visible content.
     pub(crate) fn for_more_zeros(self, identity: LogIdentity) -> SpareInProgress<F> {
         SpareInProgress {
             file: Some(self.file),
@@ -34,11 +38,11 @@ impl<F: DiskFile> Spare<F> {
         }
     }
 
-    /// Zeroes what the first group of a segment may have written before the segment had its name
-    /// and a crash came, and its mark.
+    /// Zeroes any batches and recovery metadata in this preallocated file. A crash during a segment
+    /// roll can leave them behind.
     pub(crate) fn wipe(&self, path: &Path) -> Result<(), StorageError> {
         let mark_at = self.layout.mark_position(1);
-        // A file is cut only when no write to it is under way any more, of a killed process either.
+        // Truncation waits for in-flight writes, including those of a killed process.
         for bytes in [mark_at, self.layout.file_bytes()] {
             let set = self.file.set_len(bytes);
             set.map_err(|source| StorageError::new(Operation::SetLen, path, bytes, source))?;
@@ -54,31 +58,31 @@ impl<F: DiskFile> Spare<F> {
     }
 }
 
-/// A spare in the making. Zeroed in steps, so that whoever makes it can do other things in between
-/// and the disk is never busy with it for long.
+/// A segment being preallocated. It is zero-filled in small steps, so it never occupies the disk or
+/// a worker thread for long.
 #[derive(Debug)]
 pub(crate) struct SpareInProgress<F> {
     file: Option<Arc<F>>,
-    /// What is written, from the first step to the last.
+    /// The buffer of zeros, reused across steps.
     zeros: Option<AlignedBuf>,
     done: u64,
-    /// The next step only allocates the rest, which then reads as zeros too.
+    /// Whether the next step allocates the remaining space instead of zero-filling it.
     pub skips_zeros: bool,
-    /// It is a valid spare already, with its mark.
+    /// Whether the file has already been initialized and renamed to `segment.spare`.
     is_named: bool,
-    /// It takes no room before the reserve is whole.
+    /// Whether to reserve disk space for state files before allocating this segment.
     keeps_reserve: bool,
-    /// How far the active segment was filled at the step before.
+    /// The active segment's write position at the previous step.
     filled_before: Option<u64>,
     layout: Layout,
     identity: LogIdentity,
 }
 
-/// Bytes that a step zeroes at least: so few that a commit that comes in between hardly notices.
+/// The minimum zero-fill step, small enough to barely delay a concurrent commit.
 const STEP_BYTES_MIN: u64 = 16 * 1024;
-/// Bytes that a step zeroes at least while nothing is written to the log.
+/// The zero-fill step size while the log is idle.
 pub(crate) const STEP_BYTES_IDLE: u64 = 256 * 1024;
-/// Bytes that a step zeroes at most.
+/// The maximum zero-fill step size.
 pub(crate) const STEP_BYTES_MAX: u64 = 1024 * 1024;
 
 impl<F> SpareInProgress<F> {
@@ -100,7 +104,7 @@ impl<F> SpareInProgress<F> {
         self.done
     }
 
-    /// The zeros that it still lacks.
+    /// Returns the number of bytes left to zero-fill.
     pub(crate) fn bytes_left(&self) -> u64 {
         match self.is_named {
             true => self.layout.data_bytes() - self.done,
@@ -112,10 +116,11 @@ impl<F> SpareInProgress<F> {
         self.layout
     }
 
-    /// Bytes that the next step should zero while the active segment fills: as large a part of what
-    /// is left as was filled, since the last step, of the room up to eight ninths. So the spare is
-    /// ready before the segment ends, and made no faster than needed, since every flush of the log
-    /// also waits for zeros that are on their way to the disk.
+    /// Returns the size of the next zero-fill step. `filled` and `room` are the used and free bytes
+    /// of the active segment.
+    ///
+    /// Steps are paced to finish when the active segment is 8/9 full. Going faster would slow
+    /// commits, because each flush also waits for the zeros being written.
     pub(crate) fn step_bytes(&mut self, filled: u64, room: u64) -> u64 {
         let before = self.filled_before.replace(filled);
         if before == Some(filled) {
@@ -132,19 +137,19 @@ impl<F> SpareInProgress<F> {
 }
 
 impl<F: DiskFile> SpareInProgress<F> {
-    /// Zeroes the next `bytes`, whole blocks. Returns the spare once it is finished, durable, and
-    /// has its name.
+    /// Zero-fills the next `bytes`, a multiple of the block size. Returns the segment once it is
+    /// complete and durable.
     ///
     /// # Errors
-    /// What the disk says. If there is no room, what was done by then is given up, and the next
-    /// step begins anew.
+    /// Returns any I/O error. If the disk is full, the file is deleted and the next step starts
+    /// over.
     pub(crate) fn step<D: Disk<File = F>>(
         &mut self,
         disk: &D,
         dir: &Path,
         bytes: u64,
     ) -> Result<Option<Spare<F>>, StorageError> {
-        // Until it is known whether there is room for all of it.
+        // Hold the reserve lock until space for the whole file has been allocated.
         let _alone = self.file.is_none().then(|| reserve::lock(dir));
         let outcome = self.try_step(disk, dir, bytes);
         if outcome.as_ref().is_err_and(StorageError::is_no_room) {
@@ -215,7 +220,8 @@ impl<F: DiskFile> SpareInProgress<F> {
         Ok(())
     }
 
-    /// By which recovery knows that the segment was prepared, and nothing written to it yet.
+    /// Writes the initial recovery metadata, which identifies the segment as preallocated but
+    /// empty.
     fn write_mark(&self, file: &F, path: &Path) -> Result<(), StorageError> {
         let mut block = AlignedBuf::zeroed(BLOCK as usize);
         Mark::of_spare().encode(self.identity, &mut block);
@@ -248,7 +254,7 @@ impl<F: DiskFile> SpareInProgress<F> {
         Ok(file)
     }
 
-    /// All steps at once.
+    /// Runs all remaining preallocation steps.
     pub(crate) fn finish<D: Disk<File = F>>(
         mut self,
         disk: &D,
@@ -262,8 +268,10 @@ impl<F: DiskFile> SpareInProgress<F> {
     }
 }
 
-/// A spare with the `wanted` layout, or a smaller one if the disk is full. A node can then still
-/// begin an epoch, and serve reads and backups. The smallest takes half of the reserve.
+/// Preallocates a segment of the `wanted` size, or a smaller one if the disk is nearly full. The
+/// node can then still start an epoch and serve reads and backups.
+///
+/// As a last resort, this takes half of the space that is reserved for state files.
 pub(crate) fn largest_spare<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -290,7 +298,7 @@ pub(crate) fn largest_spare<D: Disk>(
     made
 }
 
-/// A finished spare that an earlier run left behind, if it has the wanted layout and is this log's.
+/// Returns the segment preallocated by a previous run, if its layout and log identity match.
 pub(crate) fn reuse_spare<D: Disk>(
     disk: &D,
     dir: &Path,

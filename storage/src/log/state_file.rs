@@ -1,6 +1,5 @@
-//! The small files beside the segments: quorum-state, the epoch checkpoint, partition.metadata, the
-//! log's identity. Read whole, replaced whole (temporary name, fsync, rename, fsync of the
-//! directory), never on the raft loop.
+//! Reads and writes state files such as `quorum-state` and the epoch checkpoint. Each is replaced
+//! atomically (temporary file, fsync, rename, directory fsync), never on the Raft loop.
 
 use crate::StorageError;
 use crate::disk::dir_mutex::DirMutex;
@@ -20,7 +19,7 @@ use std::path::Path;
 pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
 pub(crate) const PARTITION_METADATA_NAME: &str = "partition.metadata";
 pub(crate) const LOG_IDENTITY_NAME: &str = "quorate-log";
-/// The versions of that file, for an error.
+/// The supported `quorate-log` versions, for error messages.
 const LOG_VERSIONS: &str = "0 to 3";
 const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 3, "correct LOG_VERSIONS");
 pub(crate) const PRODUCERS_NAME: &str = "quorate-producers";
@@ -28,10 +27,11 @@ pub(crate) const PRODUCERS_NAME: &str = "quorate-producers";
 pub(crate) const EPOCH_CHECKPOINT_NAME: &str = "leader-epoch-checkpoint";
 const VOTER_HOLDERS_NAME: &str = "quorate-voters";
 
-/// No state file is longer: a million epochs take less.
+/// The maximum size of a state file, enough for a million epochs.
 const BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Two threads change the log's identity file: that of the log writer, and that of the gate.
+/// Serializes updates to the `quorate-log` file, which both the log writer and log version upgrades
+/// modify.
 static LOG_FORMAT: DirMutex = DirMutex::new();
 
 pub(super) fn read<D: Disk, T>(
@@ -57,10 +57,10 @@ pub(super) fn read<D: Disk, T>(
     }
 }
 
-/// Reads `quorum-state`, version 0 or 1; `None` if there is no such file.
+/// Reads `quorum-state` (version 0 or 1), if it exists.
 ///
 /// # Errors
-/// If it is there and not whole. It is never guessed at: a forgotten vote may be cast twice.
+/// Fails if the file is corrupt, because a node that forgets its vote could vote twice.
 pub fn read_quorum_state<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -68,18 +68,20 @@ pub fn read_quorum_state<D: Disk>(
     read(disk, dir, QUORUM_STATE_NAME, "0 and 1", decode_quorum_state)
 }
 
-/// What the node that starts on a log has promised: its `quorum-state`, or a new one where the log
-/// has never been used. The new one is durable before the log is, so that a log in use without it
-/// has lost it.
+/// Loads the election state at startup, creating `quorum-state` for an unused log.
 ///
-/// `own`: this node. `voters`: the configured ones; none if the configuration names none.
+/// `own` is this node's ID, and `voters` is the configured voter list, which may be empty.
 ///
 /// # Errors
-/// If the file is not whole, is missing from a log in use, or was written with other voters: two
-/// sets of voters elect two leaders. That holds for a voter that is configured without any voters
-/// as well: it would follow as an observer, and its vote would be missing. Observers, and nodes
-/// that have stored no election yet, may start with a changed list. If the log names the voters,
-/// the configured ones do not matter.
+/// Fails in these cases:
+/// - The file is corrupt.
+/// - The file is missing from a used log. It is made durable before the log is created, so it must
+///   have been lost.
+/// - `voters` differs from the stored list, because two voter sets could elect two leaders. An
+///   empty list also counts as different, because it would turn a voter into an observer.
+///
+/// The voter list is not compared on observers, on nodes with no stored election, or when the log
+/// stores the voter set.
 pub fn open_quorum_state<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -125,13 +127,11 @@ fn sorted(mut ids: Vec<NodeId>) -> Vec<NodeId> {
     ids
 }
 
-/// Replaces `quorum-state` (version 0), durably. Without `voters`, which is how a node with
-/// bootstrap servers alone calls it, the file keeps those that it has: a configuration that names
-/// none knows nothing of them.
+/// Durably writes `quorum-state` in version 0. If `voters` is empty, as on a node with only
+/// bootstrap servers, the stored list is kept.
 ///
 /// # Errors
-/// What the file system says, or that the voters to be kept cannot be read. What is in the file
-/// then, the old or the new state, is not known.
+/// Fails on an I/O error or if the stored list is unreadable. The file may then hold either state.
 pub fn write_quorum_state<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -147,10 +147,10 @@ pub fn write_quorum_state<D: Disk>(
     write_file_atomically(disk, dir, QUORUM_STATE_NAME, &content)
 }
 
-/// Replaces `quorum-state` (version 1), durably, for a log that names the voters.
+/// Durably writes `quorum-state` in version 1, for a log that stores its voter set.
 ///
 /// # Errors
-/// As [`write_quorum_state`].
+/// See [`write_quorum_state`].
 pub fn write_quorum_state_without_voters<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -164,11 +164,11 @@ pub fn write_quorum_state_without_voters<D: Disk>(
     )
 }
 
-/// Which data directory belongs to which voter id, as the voter with the data directory `own`
-/// stored it; none if it never did.
+/// Reads the stored mapping of voter IDs to data directories. The result is empty if the file is
+/// missing or was written by a directory other than `own`.
 ///
 /// # Errors
-/// If the file is there and not whole.
+/// Fails if the file is unreadable or corrupt.
 pub fn read_voter_holders<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -180,10 +180,10 @@ pub fn read_voter_holders<D: Disk>(
     Ok(holders.unwrap_or_default())
 }
 
-/// Replaces the file that [`read_voter_holders`] reads, durably.
+/// Durably stores the mapping of voter IDs to data directories.
 ///
 /// # Errors
-/// What the file system says. The file holds the old or the new content then.
+/// Returns any I/O error. The file then has its old or its new content.
 pub fn write_voter_holders<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -194,7 +194,7 @@ pub fn write_voter_holders<D: Disk>(
     write_file_atomically(disk, dir, VOTER_HOLDERS_NAME, &content)
 }
 
-/// The configured voters that `quorum-state` names; none if it is of a log that names them.
+/// Returns the static voter list in `quorum-state`, which is empty if the log stores the voter set.
 pub(crate) fn read_quorum_voters<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -256,13 +256,13 @@ pub(crate) fn read_log_identity<D: Disk>(
     read_identity_file(disk, dir, decode_log_identity)
 }
 
-/// Whether the log in `dir` names the voters, as its identity says.
+/// Returns whether `quorate-log` declares that the log stores its voter set.
 pub(crate) fn log_names_voters<D: Disk>(disk: &D, dir: &Path) -> Result<bool, StateFileError> {
     let names = read_identity_file(disk, dir, decode_names_voters)?;
     Ok(names.unwrap_or_default())
 }
 
-/// Says durably that the log names the voters: before its first batch that does is written.
+/// Durably declares that the log stores its voter set. This must precede the first voters batch.
 pub(crate) fn write_log_names_voters<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -277,7 +277,8 @@ pub(crate) fn write_log_names_voters<D: Disk>(
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
 }
 
-/// Says durably that the log has at least this version. Older releases refuse it from then on.
+/// Durably raises the log version to at least `version`. Releases without support for it then
+/// refuse the log.
 pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> io::Result<()> {
     change_log_format(disk, dir, |format| LogFormat {
         version: format.version.max(version),
@@ -285,8 +286,8 @@ pub(super) fn raise_log_version<D: Disk>(disk: &D, dir: &Path, version: u8) -> i
     })
 }
 
-/// Gives a log that begins with a snapshot its identity. The first release would open it as an
-/// empty log, so it has at least version 1 from the start.
+/// Creates `quorate-log` for a log that starts from a snapshot. The version is at least 1, because
+/// the first release would open such a log as empty.
 pub(crate) fn begin_log_format<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -312,21 +313,23 @@ fn change_log_format<D: Disk>(
     write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &change(format).encode())
 }
 
-/// The version of the open log in `dir`.
+/// Reads the format version of the log in `dir`.
 ///
 /// # Errors
-/// If its identity file is not whole.
+/// Fails if `quorate-log` is unreadable or corrupt.
 #[doc(hidden)]
 pub fn read_log_version<D: Disk>(disk: &D, dir: &Path) -> Result<u8, StateFileError> {
     let format = read_identity_file(disk, dir, LogFormat::decode)?;
     Ok(format.map_or(0, |format| format.version))
 }
 
-/// A number that tells the open log in `dir` from one that was there before the directory was
-/// emptied. It gives away too little of the log's identity to forge a mark.
+/// Returns an ID that changes when the log directory is wiped, or 0 if the log does not exist yet.
+///
+/// The ID is a 32-bit hash of the log's random identity. The identity itself stays secret, because
+/// a client could use it to craft a record that recovery would mistake for its own metadata.
 ///
 /// # Errors
-/// If the identity file is not whole.
+/// Fails if `quorate-log` is unreadable or corrupt.
 #[doc(hidden)]
 pub fn read_disk_id<D: Disk>(disk: &D, dir: &Path) -> Result<u32, StateFileError> {
     let identity = read_log_identity(disk, dir)?;

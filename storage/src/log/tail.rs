@@ -8,29 +8,31 @@ use bytes::{Bytes, BytesMut};
 use quorate_raft::{Epoch, Offset};
 use std::collections::VecDeque;
 
-/// Batches are copied into chunks of this size, so that neighbours in the log are neighbours in
-/// memory and a batch does not keep the whole frame alive in which it came.
+/// The size of the chunks that batches are copied into. Copying keeps consecutive batches adjacent
+/// and releases their request frames.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// From this size on, a batch stays in the frame in which it came. Such a frame shares no memory.
+/// The size from which a batch may be cached in its request's buffer instead of being copied.
+/// Requests this large have their own allocation.
 const IN_PLACE_BYTES: usize = 64 * 1024;
 
-/// The spare lists have room for so many batches together, at most.
+/// The maximum total capacity of the pooled batch vectors.
 const SPARE_PARTS_MAX: usize = 32 * 1024;
 
 /// A batch that has no offset yet.
 #[doc(hidden)]
 pub enum NewBatch<'a> {
-    /// The tail copies it.
+    /// A borrowed batch, which is copied into the cache.
     Borrowed(&'a [u8]),
-    /// The tail copies it, because it would keep much other memory alive.
+    /// A slice of a shared buffer, which is copied so that the buffer can be freed.
     Shared(Bytes),
-    /// The tail keeps it.
+    /// An owned batch, which is cached without copying.
     Own(BytesMut),
 }
 
 impl NewBatch<'_> {
-    /// A batch in a received frame of `frame_bytes`.
+    /// Wraps a batch that arrived in a request frame of `frame_bytes`. A large batch that nearly
+    /// fills its frame can be cached without a copy.
     #[must_use]
     pub fn of_frame(batch: Bytes, frame_bytes: usize) -> Self {
         match batch.len() >= IN_PLACE_BYTES.max(frame_bytes - frame_bytes / 16) {
@@ -64,14 +66,14 @@ pub struct Tail {
     flushed: Offset,
     end: Offset,
     chunk: BytesMut,
-    /// Empty lists for [`Self::lend`], and the sum of their capacities.
+    /// A pool of empty vectors for [`Self::lend`].
     spare: Vec<Vec<Bytes>>,
     spare_parts: usize,
 }
 
 impl Tail {
-    /// An empty tail behind `end`, all of it flushed, which keeps at most `bytes_max` bytes of
-    /// flushed batches.
+    /// Creates an empty cache for a log flushed up to `end`. Flushed batches are evicted beyond
+    /// `bytes_max`.
     #[must_use]
     pub fn new(end: Offset, bytes_max: usize) -> Self {
         Self {
@@ -87,7 +89,7 @@ impl Tail {
         }
     }
 
-    /// Copies a batch into the tail's memory and stamps it with its place in the log.
+    /// Copies a batch into the cache's memory and sets its base offset and leader epoch.
     pub fn stamp(&mut self, batch: &[u8], base_offset: Offset, epoch: Epoch) -> Bytes {
         if self.chunk.capacity() < batch.len() {
             self.chunk = BytesMut::with_capacity(CHUNK_BYTES.max(batch.len()));
@@ -98,7 +100,8 @@ impl Tail {
         stamped.freeze()
     }
 
-    /// As [`Self::stamp`], without a copy if the batch has its own memory.
+    /// Sets a batch's base offset and leader epoch like [`Self::stamp`], but does not copy a batch
+    /// that owns its buffer.
     #[doc(hidden)]
     pub fn place(&mut self, batch: NewBatch, base_offset: Offset, epoch: Epoch) -> Bytes {
         let NewBatch::Own(mut own) = batch else {
@@ -108,7 +111,8 @@ impl Tail {
         own.freeze()
     }
 
-    /// The number of batches that end at or before `offset`. Most offsets are near the end.
+    /// Returns the number of batches that end at or before `offset`. It checks the newest batches
+    /// first, because most lookups are near the log end.
     fn count_before(&self, offset: Offset) -> usize {
         let is_before = |batch: &StampedBatch| batch.end_offset <= offset;
         match self.batches.iter().rev().take(4).position(is_before) {
@@ -117,10 +121,10 @@ impl Tail {
         }
     }
 
-    /// Adds the next batch.
+    /// Appends a batch to the cache.
     ///
     /// # Panics
-    /// If it does not start at the end: the core assigned the offsets.
+    /// Panics if the batch does not start at the log end offset.
     pub fn push(&mut self, batch: StampedBatch) {
         assert_eq!(
             batch.base_offset, self.end,
@@ -132,7 +136,7 @@ impl Tail {
         self.batches.push_back(batch);
     }
 
-    /// Everything below `flushed` is on disk: it may be dropped when memory is needed.
+    /// Records that the log is durable below `flushed`, which makes those batches evictable.
     pub fn on_flushed(&mut self, flushed: Offset) {
         assert!(
             flushed <= self.end,
@@ -168,7 +172,7 @@ impl Tail {
     /// Drops every batch at or beyond `end`.
     ///
     /// # Panics
-    /// If `end` lies inside a batch: logs are cut between batches only.
+    /// Panics if `end` lies inside a batch: logs are cut between batches only.
     pub fn truncate(&mut self, end: Offset) {
         while let Some(batch) = self.batches.back() {
             if batch.end_offset <= end {
@@ -185,27 +189,30 @@ impl Tail {
         self.flushed = self.flushed.min(end);
     }
 
-    /// Drops everything: the log is empty behind `end`.
+    /// Empties the cache and restarts it at offset `end`.
     pub fn reset(&mut self, end: Offset) {
         self.batches.clear();
         (self.bytes, self.unflushed_bytes) = (0, 0);
         (self.flushed, self.end) = (end, end);
     }
 
-    /// Bytes that are appended and not flushed yet.
+    /// Returns the bytes that are appended and not flushed yet.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
         self.unflushed_bytes
     }
 
-    /// The batches from the one that holds `from`, all below `below`, at most `bytes_max` but at
-    /// least one; `None` if `from` is no longer (or not yet) in memory.
+    /// Returns cached batches, starting with the one that contains `from` and ending at or before
+    /// `below`. Their total size is at most `bytes_max`, unless the first batch alone is larger.
+    ///
+    /// Returns `None` if `from` is not cached.
     #[must_use]
     pub fn read(&self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
         self.read_into(Vec::new(), from, bytes_max, below)
     }
 
-    /// As [`Self::read`], for a caller that passes the list to [`Self::recycle`].
+    /// Reads like [`Self::read`], but uses a pooled vector. The caller should give it back with
+    /// [`Self::recycle`].
     #[doc(hidden)]
     pub fn lend(&mut self, from: Offset, bytes_max: usize, below: Offset) -> Option<Vec<Bytes>> {
         let parts = self.take_spare();
@@ -288,7 +295,8 @@ mod tests {
         assert_eq!(tail.read(Offset(2), 1000, Offset(6)).unwrap().len(), 2);
     }
 
-    /// Conformance 154.
+    /// Conformance 154. A cache read returns whole batches up to its size limit, and returns the
+    /// first batch even if it exceeds that limit.
     #[test]
     fn a_read_gives_whole_batches_within_its_bounds_and_at_least_one() {
         let tail = tail();

@@ -1,6 +1,5 @@
-//! The newest batches of the log that name the voters. Whoever opens the log must know them, and a
-//! clean stop stores them in the file `quorate-voter-sets`, so that the next start need not read
-//! the log for them. The file has the batches one after the other, as they stand in the log.
+//! Tracks the latest voter sets in the log. A clean shutdown concatenates their batches into
+//! `quorate-voter-sets`, so that startup need not scan for them.
 
 use crate::disk::{Disk, OpenMode, found, read_file};
 use crate::error::{Context, Operation, StorageError};
@@ -13,23 +12,23 @@ use std::path::Path;
 
 pub(crate) const VOTER_SETS_NAME: &str = "quorate-voter-sets";
 
-/// A leader names other voters only when the record before is committed. So a truncation takes the
-/// last one at most; one more is kept to be sure.
+/// The number of voter sets kept. Only one change can be uncommitted, so a truncation needs two;
+/// the third is a safety margin.
 const KEPT: usize = 3;
 
-/// Larger than any file with so few records; a record has at most some thousand voters.
+/// The size limit of `quorate-voter-sets`, ample for thousands of voters.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Voters as a record of the log names them.
+/// A voter set and the offset of the record that defined it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedSet {
     /// Offset of the record; -1 for the voters that the quorum was formatted with.
     pub offset: Offset,
-    /// What it says.
+    /// The decoded voters record.
     pub voters: LoggedVoters,
 }
 
-/// The last voters that a control batch names, if it names any.
+/// Returns the last voter set in a control batch, if any.
 #[must_use]
 pub fn voters_in(batch: &[u8]) -> Option<LoggedSet> {
     let header = BatchHeader::parse(batch).ok()?;
@@ -45,15 +44,15 @@ pub fn voters_in(batch: &[u8]) -> Option<LoggedSet> {
     named.last()
 }
 
-/// The newest batches that name the voters.
+/// The most recent batches that contain a voter set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VoterSets {
-    /// Ascending, at most [`KEPT`].
+    /// At most [`KEPT`] batches, in offset order.
     batches: Vec<Bytes>,
 }
 
 impl VoterSets {
-    /// Takes note of the next batch of the log if it names voters. Whether it does.
+    /// Keeps `batch` if it contains a voter set, and returns whether it does.
     pub(crate) fn observe(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         let names_voters = header.is_control() && voters_in(batch).is_some();
         if names_voters {
@@ -65,7 +64,7 @@ impl VoterSets {
         names_voters
     }
 
-    /// The log ends at `end` (exclusive) now.
+    /// Drops the voter sets at or after `end`.
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let is_kept = |batch: &Bytes| {
             BatchHeader::parse(batch).is_ok_and(|header| header.end_offset() <= end)
@@ -73,12 +72,12 @@ impl VoterSets {
         self.batches.retain(is_kept);
     }
 
-    /// The file's content.
+    /// Encodes the `quorate-voter-sets` file.
     pub(crate) fn encode(&self) -> Vec<u8> {
         self.batches.concat()
     }
 
-    /// `None` if this is not the content of such a file.
+    /// Decodes a `quorate-voter-sets` file. Returns `None` if it is malformed.
     pub(crate) fn decode(content: &[u8]) -> Option<Self> {
         let mut sets = Self::default();
         let mut end = 0;
@@ -96,22 +95,23 @@ impl VoterSets {
         self.batches.is_empty()
     }
 
-    /// What the batches say, ascending.
+    /// Returns the decoded voter sets in offset order.
     pub(crate) fn sets(&self) -> Vec<LoggedSet> {
         let named = self.batches.iter();
         named.filter_map(|batch| voters_in(batch)).collect()
     }
 }
 
-/// The content of the file in `dir`; nothing if there is none.
+/// Reads `quorate-voter-sets`. A missing file reads as empty.
 pub(crate) fn read_voter_sets<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<Vec<u8>> {
     let content = found(read_file(disk, &dir.join(VOTER_SETS_NAME), BYTES_MAX))?;
     Ok(content.unwrap_or_default())
 }
 
-/// The voters that a snapshot names, for a log that begins at `log_start`: those that the quorum
-/// was formatted with, or those before the records that Kafka has removed. `names`: all files of
-/// the directory.
+/// Reads the initial voter set from a snapshot. `names` is the directory listing.
+///
+/// A log that starts at offset 0 uses the bootstrap snapshot. Any other log uses the oldest
+/// snapshot that ends at or after `log_start`.
 pub(crate) fn voters_of_snapshot<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -134,7 +134,7 @@ pub(crate) fn voters_of_snapshot<D: Disk>(
     let file = file.during(Operation::Open, &path)?;
     let mut scanner = Scanner::new(&file, 0, u64::MAX).during(Operation::Read, &path)?;
     let mut named = None;
-    // They stand before all other records. What is wrong with the file is told elsewhere.
+    // Voters precede all data records. Corruption is reported elsewhere.
     while let Ok(Some(batch)) = scanner.next() {
         if !batch.header.is_control() {
             break;

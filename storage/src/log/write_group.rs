@@ -1,5 +1,4 @@
-//! One group on its way to the disk: what is written, where, and what may be said once it is
-//! flushed.
+//! The I/O request for one write group, and the contract for executing it.
 
 use crate::disk::{Disk, DiskFile, is_retriable};
 use quorate_raft::{Epoch, Generation, Offset};
@@ -9,30 +8,31 @@ use std::sync::Arc;
 
 /// A group of batches to be written and flushed.
 ///
-/// Contract for whoever carries it out: write all of `data` at `data_position` and all of `mark` at
-/// `mark_position`, in any order or together; only when both are complete, flush the file
-/// (fdatasync); then hand the value to `LogWriter::on_group_done`. An interrupted or short write
-/// before the flush: write everything again. A failed flush is final. The buffers are not touched
-/// by anybody until then.
+/// The driver must:
+/// 1. Write all of `data` at `data_position` and all of `mark` at `mark_position`, in any order.
+///    After an interrupted or short write, repeat both.
+/// 2. Call fdatasync once both writes are complete. A failed flush must not be retried.
+/// 3. Return the value to `LogWriter::on_group_done`, with the buffers untouched.
 ///
-/// Whoever tells `LogWriter::on_group_written` that the flush was submitted may be given the next
-/// group meanwhile. Its flush is submitted when its own writes are complete, and after the other.
+/// A driver that calls `LogWriter::on_group_written` may receive the next group during the flush.
+/// Flushes must be submitted in group order.
 #[derive(Debug)]
 pub struct GroupIo<D: Disk> {
     /// The active segment, opened for direct I/O.
     pub file: Arc<D::File>,
-    /// Byte of the file where `data` goes; a block boundary.
+    /// The block-aligned file position for `data`.
     pub data_position: u64,
-    /// Whole blocks: the durable part of the tail block again, the batches, zeros.
+    /// The blocks to write: the existing bytes of the last partial block, the new batches, and zero
+    /// padding.
     pub data: AlignedBuf,
-    /// Byte of the file where `mark` goes; a block boundary.
+    /// The block-aligned file position for the recovery metadata in `mark`.
     pub mark_position: u64,
-    /// One block.
+    /// One block of metadata that lets recovery distinguish a torn write of `data` from corruption.
     pub mark: AlignedBuf,
     pub(crate) end: GroupEnd,
 }
 
-/// What holds once the group is flushed.
+/// The log state to report once a write group is flushed.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupEnd {
     pub sequence: u64,
@@ -43,27 +43,28 @@ pub(crate) struct GroupEnd {
     pub location: GroupLocation,
 }
 
-/// Where a group stands, for the index in memory.
+/// The location of a write group on disk, used to update the in-memory index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupLocation {
     /// Base offset of the segment.
     pub segment_base: Offset,
     /// Offset of the group's first record.
     pub base_offset: Offset,
-    /// Byte of the segment where the group's first batch begins.
+    /// The file position where the group's first batch starts.
     pub position: u64,
-    /// Byte of the segment where its last batch ends.
+    /// The file position where the group's last batch ends.
     pub end_position: u64,
 }
 
-/// How often an interrupted or short write is done again before the group counts as failed.
+/// The maximum number of attempts when writes are interrupted or short.
 const ATTEMPTS_MAX: usize = 16;
 
 impl<D: Disk> GroupIo<D> {
-    /// Carries the group out on this thread: for tests, the simulator and nodes without a ring.
+    /// Writes and flushes the group on the calling thread. Used by tests, the simulator and nodes
+    /// without io_uring.
     ///
     /// # Errors
-    /// The write or flush that failed; final.
+    /// Returns the write or flush error, which is fatal.
     pub fn run_blocking(&self) -> io::Result<()> {
         for _ in 0..ATTEMPTS_MAX {
             if self.write_once()? {
@@ -73,7 +74,8 @@ impl<D: Disk> GroupIo<D> {
         Err(io::Error::from(io::ErrorKind::WriteZero))
     }
 
-    /// Whether both writes were complete.
+    /// Makes one attempt to write the batches and their recovery metadata. Returns whether both
+    /// were written in full.
     fn write_once(&self) -> io::Result<bool> {
         let writes = [
             (&self.data, self.data_position),

@@ -1,5 +1,4 @@
-//! What recovery is asked to read, and what it finds: the types that `inspect.rs` and `walk.rs`
-//! fill and that `repair.rs` and `log verify` use.
+//! The parameters and results of log inspection, shared by recovery and `log verify`.
 
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
@@ -12,28 +11,27 @@ use quorate_format::LogIdentity;
 use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
-/// What to inspect.
+/// The parameters of a log inspection.
 #[derive(Clone, Debug)]
 pub(crate) struct Inspection<'a> {
     pub dir: &'a Path,
-    /// The topic that the directory must belong to, if it says.
+    /// The expected topic ID, checked against `partition.metadata` if that file exists.
     pub topic_id: Option<[u8; 16]>,
     pub index_interval_bytes: u64,
-    /// No batch may have a later epoch.
+    /// The epoch from `quorum-state`, which no batch may exceed.
     pub quorum_epoch: Epoch,
-    /// How much is remembered of idempotent producers.
+    /// Limits on the rebuilt producer state.
     pub producers: ProducerLimits,
-    /// Segments before this one are read through memory maps.
+    /// If set, segments with a lower base offset are read through memory maps.
     pub mapped_below: Option<Offset>,
-    /// The batches may stand in for the file of the epochs, and the marks for that of the identity.
+    /// Whether a missing epoch checkpoint or log identity may be rebuilt from the segments.
     pub is_salvage: bool,
 }
 
-/// Called with the segment that is read and the bytes of the log that were read so far, every few
-/// mebibytes.
+/// A progress callback, invoked every few MiB with the current segment and the total bytes read.
 pub(crate) type Progress<'a> = &'a mut dyn FnMut(&Path, u64);
 
-/// What is in the directory.
+/// The result of inspecting a log directory.
 #[derive(Debug)]
 pub(crate) struct Found {
     pub has_partition_metadata: bool,
@@ -41,67 +39,67 @@ pub(crate) struct Found {
     pub clean: Option<CleanShutdown>,
     /// Base offsets of all segment files, ascending.
     pub segments: Vec<Offset>,
-    /// Of the segments that hold batches.
+    /// The in-memory indexes of the non-empty segments.
     pub indexed: Vec<IndexedSegment>,
-    /// The last segment but one, if it still has its marks, and where its last batch ends.
+    /// The base offset and data length of the second-to-last segment, if it was not sealed.
     pub unsealed: Option<(Offset, u64)>,
     pub tail: Tail,
     /// Where the log begins, and the epoch of the record before it.
     pub log_start: OffsetAndEpoch,
-    /// The newest one.
+    /// The newest snapshot that ends within the log.
     pub snapshot: Option<SnapshotInfo>,
     pub log_end: Offset,
     pub end_epoch: Epoch,
-    /// Where each epoch begins, as the batches have it.
+    /// The epoch start offsets derived from the batches.
     pub epochs: Vec<EpochStart>,
-    /// As the checkpoint has it, if it is there.
+    /// The entries of the epoch checkpoint file, if it exists.
     pub checkpoint: Option<Vec<EpochStart>>,
-    /// Index files that are missing or not what they should be.
+    /// Rebuilt contents for index files that are missing or incorrect.
     pub stale_indexes: Vec<IndexFiles>,
-    /// Files that belong to nothing.
+    /// Leftover files to delete.
     pub strays: Vec<PathBuf>,
-    /// The newest batches that name the voters.
+    /// The latest voter sets in the log.
     pub voter_sets: VoterSets,
-    /// Whether the identity says that the log names the voters.
+    /// Whether `quorate-log` declares that the log stores its voter set.
     pub names_voters: bool,
-    /// The voters before all those.
+    /// The initial voter set, read from a snapshot.
     pub first_voters: Option<LoggedSet>,
     pub producers: DerivedState,
-    /// The same as it was where the last segment with batches begins, and where that is.
+    /// The base offset of the last non-empty segment, and the derived state at that offset.
     pub earlier_producers: Option<(Offset, DerivedState)>,
-    /// `None` if they were not counted.
+    /// The number of batches scanned, or `None` if the scan was skipped.
     pub batches: Option<u64>,
-    /// Where reading began.
+    /// The offset at which the scan started.
     pub read_from: Offset,
     pub bytes: u64,
 }
 
-/// The last segment.
+/// The state in which recovery found the last segment.
 #[derive(Clone, Debug)]
 pub(crate) enum Tail {
-    /// There is none.
+    /// The log has no segments.
     Missing,
-    /// Whole, without marks.
+    /// The segment is intact and sealed: the file ends exactly after its last batch.
     Sealed { position: u64 },
-    /// With marks: it was written to when the process walk.
+    /// The segment still ends with recovery metadata, so it was active when the process stopped.
     Active {
-        /// All before it is certainly durable.
+        /// The file position up to which data is known to be durable.
         durable_position: u64,
-        /// Where the last whole batch ends.
+        /// The file position where the last intact batch ends.
         position: u64,
         torn: Option<Torn>,
     },
-    /// Written by Kafka.
+    /// The segment was written by Kafka.
     Foreign { position: u64, torn: Option<Torn> },
 }
 
-/// Bytes behind the end of the log that are no batch: of a write that did not finish.
+/// A torn write found after the last intact batch of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Torn {
     /// The segment file.
     pub segment: PathBuf,
-    /// Where the log ends in it.
+    /// The file position where the intact data ends.
     pub position: u64,
-    /// What is wrong with what stands there.
+    /// Why the bytes at `position` are not a valid batch.
     pub reason: String,
 }

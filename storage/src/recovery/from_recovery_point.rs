@@ -1,6 +1,7 @@
-//! What a start after a kill need not read (`log/recovery_point.rs`). The recovery point counts if
-//! the segments that it names are as long as it says and have their indexes. The rest is read, and
-//! judged as ever.
+//! Uses the recovery point (`log/recovery_point.rs`) to skip old segments after a crash.
+//!
+//! The point is valid only if the segments that it lists have the recorded lengths and their index
+//! files. Later segments are scanned as usual.
 
 use crate::disk::Disk;
 use crate::log::derived::DerivedState;
@@ -13,7 +14,7 @@ use crate::recovery::trust::has_indexes;
 use crate::recovery::walk::Skipped;
 use quorate_raft::{EpochStart, OffsetAndEpoch};
 
-/// The part of the log that need not be read.
+/// Returns the log prefix that recovery need not scan, if a valid recovery checkpoint exists.
 pub(crate) fn recovery_point<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,

@@ -1,27 +1,28 @@
-//! The reading half of recovery: finds out what is in the directory and decides what it means,
-//! without changing a byte. `recovery.rs` acts on it; `verify` only reports it.
+//! The read-only half of recovery: finds the log end and separates torn writes from corruption.
+//! `resume.rs` acts on the result, and `verify` only reports it.
 //!
-//! What decides, in order:
-//! - Sealed segments (all but the last, and the last if it has no valid mark) must be whole batches
-//!   to their last byte. They were flushed before anything was written behind them.
-//! - The last but one may still have its marks, if a roll was cut short: then it must be whole up
-//!   to the end of its newest group, with nothing behind, since the roll came after that flush.
-//! - In the active segment nothing before the newest mark's durable point may be at fault: it was
-//!   flushed before that mark was submitted.
-//! - The newest mark's own group may be torn, if each block at fault still has a part as it was
-//!   before the group. A block that is neither the old nor the new was damaged later: the group may
-//!   have been acknowledged, so it is not cut off.
-//! - So may the group before it, if it was only being flushed when the newest was begun. Its own
-//!   mark judges it; without one it was never flushed.
-//! - Behind the newest mark's group nothing was acknowledged: whole batches stay, the rest goes.
-//! - Each batch must begin where the one before ended, with the epoch that the epoch checkpoint
-//!   gives for its offset (the epoch lies outside the CRC), which quorum-state must know.
-//! - What the note of the log's end tells of must be there (`known_end.rs`).
+//! Data may be discarded only if it cannot have been acknowledged. The rules are:
+//! - A sealed segment must consist entirely of intact batches, because it was flushed before later
+//!   data was written. The last segment counts as sealed if it has no valid mark.
+//! - The second-to-last segment may still have marks after an interrupted roll. It must be intact
+//!   to the end of its newest write group, with nothing after it, because the roll followed that
+//!   flush.
+//! - The active segment must be intact up to the newest mark's durable position, which was flushed
+//!   before that mark was submitted.
+//! - The newest mark's group counts as torn if every bad block still has some of its previous
+//!   content. Any other bad block was corrupted later. The group may then have been acknowledged,
+//!   so it is not truncated.
+//! - The preceding group may also be torn if it was still being flushed when the newest began. It
+//!   is checked against its own mark. If that mark is missing, it was never flushed.
+//! - Nothing after the newest mark's group was acknowledged. Intact batches there are kept and the
+//!   rest is discarded.
+//! - Offsets must be contiguous. The CRC does not cover a batch's epoch, so the epoch must match
+//!   the epoch checkpoint and must not exceed the one in `quorum-state`.
+//! - The log must reach the end recorded in the known-end file (`known_end.rs`).
 //!
-//! A directory without the file `quorate-log` was written by Kafka, and so was one that Kafka has
-//! opened after a clean stop of ours: no marks, and its epochs are read from the batches. Kafka
-//! does not flush before it acknowledges and cuts at the first bad batch; so do we there, but only
-//! in the last segment.
+//! A directory is treated as Kafka's if it lacks `quorate-log`, or if Kafka opened it after Quorate
+//! shut down cleanly. It has no marks, and epochs are taken from the batches. Like Kafka, recovery
+//! then truncates at the first bad batch, but only in the last segment.
 
 use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
@@ -50,7 +51,7 @@ use quorate_format::LogIdentity;
 use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch, epochs_from};
 use std::path::{Path, PathBuf};
 
-/// What the directory says without its segments being read.
+/// A log directory's listing and metadata, gathered without scanning its segments.
 #[derive(Debug)]
 pub(crate) struct Directory {
     pub names: Vec<String>,
@@ -58,23 +59,24 @@ pub(crate) struct Directory {
     pub identity: Option<LogIdentity>,
     pub checkpoint: Option<Vec<EpochStart>>,
     pub clean: Option<CleanShutdown>,
-    /// What the log had when its process ended. `None` after a clean stop: the marker says it then.
+    /// The recorded lower bound on the log end. `None` after a clean shutdown, whose marker has the
+    /// exact end.
     pub known_end: Option<KnownEnd>,
     /// Base offsets of all segment files, ascending.
     pub segments: Vec<Offset>,
     /// Where the log begins, and the epoch of the record before it.
     pub log_start: OffsetAndEpoch,
-    /// Those that end in the log or later, ascending.
+    /// The valid snapshots that end at or after the log start, in offset order.
     pub snapshots: Vec<SnapshotInfo>,
-    /// The log does not need these.
+    /// Corrupt snapshot files that the log does not depend on.
     pub damaged_snapshots: Vec<PathBuf>,
-    /// Whether the identity says that the log names the voters.
+    /// Whether `quorate-log` declares that the log stores its voter set.
     pub names_voters: bool,
-    /// The voters that a snapshot names.
+    /// The initial voter set, read from a snapshot.
     pub first_voters: Option<LoggedSet>,
 }
 
-/// Reads the small files. Changes nothing.
+/// Lists the log directory and reads its metadata files, without modifying anything.
 pub(crate) fn read_directory<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
@@ -94,8 +96,8 @@ pub(crate) fn read_directory<D: Disk>(
     }
     let checkpoint = read_epoch_checkpoint(disk, what.dir)?;
     let clean = read_clean_shutdown(disk, what.dir)?;
-    // Kafka's files are removed at each start, so what is there is newer than our clean stop: since
-    // then the log is Kafka's, whose end may be another one.
+    // Every startup removes Kafka's producer files. If one exists, Kafka has opened the log since
+    // and may have changed its end.
     let has_kafka_opened = names.iter().any(|name| is_kafkas_producers(name));
     let (identity, clean) = match clean {
         Some(_) if has_kafka_opened => (None, None),
@@ -114,7 +116,7 @@ pub(crate) fn read_directory<D: Disk>(
         Some(start) => start.at.offset,
         None => segments.first().copied().unwrap_or_default(),
     };
-    // Those before it are only left over.
+    // Earlier segments are leftovers of an interrupted trim.
     segments.retain(|base| *base >= log_start);
     let mut checkpoint = checkpoint;
     if let Some(epochs) = checkpoint.as_mut().filter(|_| identity.is_some())
@@ -151,7 +153,8 @@ pub(crate) fn read_directory<D: Disk>(
     })
 }
 
-/// Reads everything from the recovery point on. Changes nothing.
+/// Scans and validates the segments without modifying anything. Segments covered by the recovery
+/// checkpoint `recovery_point` are skipped.
 pub(crate) fn inspect<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
@@ -162,7 +165,7 @@ pub(crate) fn inspect<D: Disk>(
     let passed = recovery_point
         .as_ref()
         .map_or(0, |recovery_point| recovery_point.segments);
-    // Who waits for the reading threads must not keep what they wait for.
+    // `ahead` must be dropped inside the scope, or joining its reader threads could deadlock.
     std::thread::scope(|scope| {
         let path = |base: &Offset| segment_path(what.dir, *base, SegmentFile::Log);
         let paths = directory.segments[passed..]
@@ -267,8 +270,8 @@ fn inspect_with<D: Disk>(
     })
 }
 
-/// What was known of producers before the log, and at which offset. The log may begin before the
-/// end of the snapshot.
+/// Returns the derived state to start the scan with, and its offset. The offset can be past the log
+/// start, because a snapshot may overlap the log.
 fn first_producers<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
@@ -284,7 +287,7 @@ fn first_producers<D: Disk>(
     }
 }
 
-/// Whether partition.metadata is there; it must name the topic.
+/// Returns whether `partition.metadata` exists, and fails if it has the wrong topic ID.
 fn check_topic<D: Disk>(disk: &D, what: &Inspection<'_>) -> Result<bool, RecoveryError> {
     let topic = read_partition_metadata(disk, what.dir)?;
     let is_other = |topic| what.topic_id.is_some_and(|configured| configured != topic);
@@ -295,7 +298,7 @@ fn check_topic<D: Disk>(disk: &D, what: &Inspection<'_>) -> Result<bool, Recover
     Ok(topic.is_some())
 }
 
-/// Base offsets of all segment files, ascending.
+/// Returns the base offsets of the segment files in `names`, ascending.
 pub(crate) fn segments_of(names: &[String]) -> Vec<Offset> {
     // The names are sorted and their digits are padded, so the offsets ascend.
     let parsed = names.iter().filter_map(|name| parse_segment_name(name));
@@ -303,9 +306,12 @@ pub(crate) fn segments_of(names: &[String]) -> Vec<Offset> {
     logs.map(|(base, _)| base).collect()
 }
 
-/// Whoever removes the oldest segments says so first (`log_start.rs`), and what Kafka has left
-/// begins a new list of epochs. So where an older epoch is listed, its segments were lost. No
-/// snapshot excuses that: it may not hold these records.
+/// Detects lost segments at the start of the log: fails if the first recorded epoch begins before
+/// `log_start`.
+///
+/// Normal removal of old segments cannot cause this, because it records the new start first
+/// (`log_start.rs`). Nor can adopting a Kafka log, which resets the epoch list. A snapshot does not
+/// make the loss safe, since it may not contain the records.
 fn check_first_segment(
     dir: &Path,
     epochs: &[EpochStart],
@@ -321,7 +327,7 @@ fn check_first_segment(
     }
 }
 
-/// Files that belong to nothing. `segments` ascend.
+/// Returns the leftover files that recovery should delete. `segments` must be sorted.
 pub(crate) fn strays(dir: &Path, names: &[String], segments: &[Offset]) -> Vec<PathBuf> {
     let is_stray = |name: &&String| match parse_segment_name(name) {
         Some((base, _)) => segments.binary_search(&base).is_err(),
@@ -356,8 +362,9 @@ fn check_clean_end(
     }
 }
 
-/// Compares the note of the log's end with the segments: with the last one's base offset, if there
-/// is any, with its state and with the log's end.
+/// Checks that the recovered log reaches the end recorded in `quorate-end.tmp`. This detects a
+/// missing, truncated or outdated last segment. `last` is the base offset of the last segment
+/// found.
 fn check_known_end(
     known: KnownEnd,
     dir: &Path,
@@ -374,7 +381,7 @@ fn check_known_end(
             return lost(active, "is missing".into());
         }
         (Some(last), _) => last,
-        // All that is known of is the start of an empty log.
+        // The file only recorded the start of an empty log.
         (None, _) if log_end >= known.end => return Ok(()),
         (None, _) => return lost(log_end, "is missing".into()),
     };

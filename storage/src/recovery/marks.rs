@@ -1,4 +1,9 @@
-//! Reads the marks of an active segment and judges the groups that they tell of.
+//! Reads an active segment's marks and classifies an incomplete write group as torn or corrupt.
+//!
+//! A mark counts only if it has this log's identity and sits in the slot for its sequence number.
+//! When the scan stops inside a group, each chunk is compared with the mark's checksum. The group
+//! is torn only if at least one chunk is torn and none is corrupt. See `mark.rs` in
+//! `quorate_format` for the layout.
 
 use crate::disk::DiskFile;
 use crate::error::Fault;
@@ -9,18 +14,18 @@ use quorate_raft::Offset;
 use quorate_ring::AlignedBuf;
 use std::io;
 
-/// What the mark slots of a segment hold.
+/// The marks (per-write recovery metadata) found in the last blocks of a segment.
 #[derive(Debug)]
 pub(crate) enum Marks {
-    /// No mark: the segment is sealed, or Kafka's.
+    /// The segment has no valid recovery metadata, so it is sealed or was written by Kafka.
     None,
-    /// The newest mark, and the one of the group before it.
+    /// The recovery metadata of the latest write and, if available, of the write before it.
     Of(Box<Mark>, Option<Box<Mark>>),
-    /// Marks, but not under this log's identity.
+    /// The segment has recovery metadata, but the directory has no log ID to check it against.
     OfAnotherLog,
 }
 
-/// Reads all slots.
+/// Reads the recovery metadata of the two latest writes from the last blocks of a segment.
 pub(crate) fn read_marks<F: DiskFile>(
     file: &F,
     layout: Layout,
@@ -30,7 +35,8 @@ pub(crate) fn read_marks<F: DiskFile>(
     let slots = read_slots(file, layout)?;
     let blocks = || slots.chunks_exact(BLOCK_BYTES);
     let Some(identity) = identity else {
-        // With an identity this can be a client's record at the end of a sealed segment.
+        // Only checked without an identity. Otherwise a foreign mark may just be a client's record
+        // at the end of a sealed segment.
         return Ok(match blocks().any(is_mark) {
             true => Marks::OfAnotherLog,
             false => Marks::None,
@@ -54,7 +60,7 @@ pub(crate) fn read_marks<F: DiskFile>(
     Ok(Marks::Of(Box::new(newest), before.map(Box::new)))
 }
 
-/// The identity that the marks of this active segment carry.
+/// Returns the log ID stored in an active segment's recovery metadata, if there is any.
 pub(crate) fn identity_in_marks<F: DiskFile>(file: &F) -> io::Result<Option<LogIdentity>> {
     let Some(layout) = Layout::of_file(file.len()?) else {
         return Ok(None);
@@ -70,10 +76,11 @@ fn read_slots<F: DiskFile>(file: &F, layout: Layout) -> io::Result<AlignedBuf> {
     Ok(slots)
 }
 
-/// The damage in a group that is not whole. `None`: the group is only torn, a write that was
-/// interrupted explains all of it.
+/// Decides whether a scan failed because of corruption or a torn write. Returns the corruption, or
+/// `None` for a torn write.
 ///
-/// `fault` is what stopped the walk inside the group.
+/// `mark` holds the checksums of the affected write, and `fault` is the error that stopped the
+/// scan.
 pub(crate) fn damage_in_group<F: DiskFile>(
     file: &F,
     mark: &Mark,
@@ -92,7 +99,7 @@ pub(crate) fn damage_in_group<F: DiskFile>(
         } else {
             0
         };
-        // What stands behind it may be of the next group.
+        // Bytes past the group's end may belong to the next group.
         let own = match mark.sums.are_of_whole_blocks() {
             true => wanted,
             false => wanted.min((mark.end_position - start) as usize),
@@ -112,12 +119,11 @@ pub(crate) fn damage_in_group<F: DiskFile>(
             }
         }
     }
-    // Every block is as submitted and yet no whole batches: they were damaged before they came
-    // here.
+    // If every block matches the mark, the batches were corrupt before they were written.
     Ok((!is_torn).then(|| fault.clone()))
 }
 
-/// Whether a byte other than zero stands in the blocks at and behind `position`, up to 64 KiB on.
+/// Returns whether there is a non-zero byte at or after `position`, checking at most 64 KiB.
 pub(crate) fn any_byte<F: DiskFile>(file: &F, position: u64, limit: u64) -> io::Result<bool> {
     let start = block_floor(position);
     let bytes = (limit - start).min(16 * BLOCK) as usize;

@@ -1,5 +1,5 @@
-//! Opens a log: decides whether it must be read. A log that was closed cleanly and is as it was
-//! left is not read (`trust.rs`); any other is (`inspect.rs`). `repair.rs` acts on what was found.
+//! The entry point of recovery. It accepts a cleanly closed log (`trust.rs`) or scans it
+//! (`inspect.rs`), then makes it writable (`resume.rs`).
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, RecoveryError};
@@ -18,14 +18,13 @@ use crate::recovery::trust::trust;
 use quorate_raft::{EPOCH_LEAP_MAX, Epoch, Gap, start_of_epoch};
 use std::path::Path;
 
-/// Opens the log, creating it if there is none: recovers it, seals what is there and makes a new
-/// active segment ready. Blocks: for as long as it takes to read the whole log, unless it was
-/// closed cleanly and is as it was left.
+/// Opens or creates the log: recovers it, seals the existing segments and starts a new active
+/// segment. Unless the log was closed cleanly and is unchanged, this blocks while it is scanned.
 ///
-/// `quorum_epoch` is the epoch of quorum-state: no record may have a later one.
+/// `quorum_epoch` is the epoch from `quorum-state`, which no record may exceed.
 ///
 /// # Errors
-/// See [`RecoveryError`]. Unless it is `Storage`, nothing on the disk was changed.
+/// See [`RecoveryError`]. A log that fails validation is left unchanged.
 pub fn open_log<D: Disk>(
     disk: D,
     config: LogConfig,
@@ -73,7 +72,7 @@ pub fn open_log<D: Disk>(
     repair(disk, config, found)
 }
 
-/// Goes on with replacing the log by a snapshot, if a crash interrupted that.
+/// Finishes replacing the log with a snapshot, if a crash interrupted the replacement.
 fn finish_replacing<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> {
     let Some(start) = LogStart::read(disk, dir)?.filter(|start| start.is_replacing) else {
         return Ok(());
@@ -88,12 +87,12 @@ fn finish_replacing<D: Disk>(disk: &D, dir: &Path) -> Result<(), RecoveryError> 
     Ok(start.write(disk, dir)?)
 }
 
-/// Refuses an epoch of quorum-state that only a damaged file has. A log without records says
-/// nothing about it.
+/// Rejects a `quorum-state` epoch so far ahead of the log that the file must be corrupt. An empty
+/// log is not checked.
 ///
-/// Peers accept a leap of [`EPOCH_LEAP_MAX`]. Here it may be almost twice as long, because a node
-/// can stop after such a leap, before it has a record of the new epoch. A single flipped bit is
-/// either refused here or leaves an epoch that the peers accept.
+/// Peers accept a jump of [`EPOCH_LEAP_MAX`]. Almost twice that is allowed here, because a node can
+/// stop after such a jump before it has a record of the new epoch. A single flipped bit is either
+/// rejected here or leaves an epoch that peers accept.
 pub(crate) fn check_epoch_leap<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -1,6 +1,7 @@
-//! Batches of whole segments at the disk's speed: other threads read the next blocks, and go on
-//! into the next segment, while the batches of the last ones are checked. For recovery, which reads
-//! everything; whoever reads little uses `Scanner` alone. Decides nothing about what it finds.
+//! Read-ahead that lets recovery scan segments at the disk's full bandwidth.
+//!
+//! Reader threads prefetch chunks, across segment boundaries, while the caller validates batches.
+//! Short reads use `Scanner` instead. The caller decides what a bad batch means.
 
 use crate::disk::{Disk, OpenMode};
 use crate::log::scan::{ScanError, read_blocks};
@@ -14,20 +15,20 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::{Builder, Scope};
 
-/// Bytes read at once: direct reads of less do not reach the disk's bandwidth.
+/// The size of each read. Smaller direct reads do not saturate the disk.
 pub(crate) const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// Threads that read, each every so many-th chunk: a disk with one read at a time idles between
-/// them.
+/// The number of reader threads, which take chunks round-robin. With only one, the disk would idle
+/// between reads.
 const READERS: usize = 2;
 
-/// Chunks that each thread has read before they are asked for.
+/// The number of prefetched chunks that each thread may queue.
 const CHUNKS_AHEAD: usize = 2;
 
-/// Chunks of a file that is worth it.
+/// The minimum file size, in chunks, for which read-ahead is used.
 const CHUNKS_MIN: usize = 4;
 
-/// A chunk of a file, or why there is none.
+/// The result of reading one chunk of a file.
 type Chunk = io::Result<AlignedBuf>;
 
 /// A file that is read ahead.
@@ -35,37 +36,38 @@ type Chunk = io::Result<AlignedBuf>;
 struct LongFile {
     path: PathBuf,
     bytes: u64,
-    /// Number of its first chunk; they are counted through all files.
+    /// The index of the file's first chunk, counted across all files.
     first_chunk: usize,
 }
 
-/// A reading thread.
+/// The channels to and from one reader thread.
 struct Reader {
     chunks: Receiver<Chunk>,
-    /// Buffers that go back to it: new ones cost as much as a tenth of reading into them.
+    /// The channel that sends used buffers back to the reader thread. Allocating a new buffer would
+    /// cost about a tenth of a read.
     used: SyncSender<AlignedBuf>,
 }
 
-/// Reads files one after the other, ahead of whoever takes the batches. The threads end with the
-/// last file, or soon after the value is dropped.
+/// A prefetching batch reader over a sequence of files. Its threads exit after the last file, or
+/// soon after it is dropped.
 pub(crate) struct ReadAhead {
     files: Arc<[LongFile]>,
     readers: Vec<Reader>,
-    /// Chunks that the readers gave so far.
+    /// The number of chunks received from the reader threads.
     given: usize,
     chunk: Option<AlignedBuf>,
-    /// Of the bytes in `chunk` that no batch was made of yet.
+    /// The unconsumed byte range of `chunk`.
     rest: Range<usize>,
-    /// A batch that lies in more than one chunk, in one piece.
+    /// The reassembly buffer for a batch that spans chunks.
     pieced: Vec<u8>,
     position: u64,
     limit: u64,
-    /// Bytes of the file that the chunks gave so far.
+    /// The number of bytes received from the current file.
     taken: u64,
 }
 
 impl ReadAhead {
-    /// Starts to read the long ones among the files at `paths`; `None` if there are none.
+    /// Starts prefetching the large files among `paths`. Returns `None` if there are none.
     pub(crate) fn start<'scope, D: Disk>(
         scope: &'scope Scope<'scope, '_>,
         disk: &'scope D,
@@ -103,10 +105,12 @@ impl ReadAhead {
         }))
     }
 
-    /// Goes on to the file at `path`, to give its batches up to `limit`, which the file has. Each
-    /// file must come behind the last. `false` if it is none of those that are read ahead.
+    /// Switches to the file at `path`, which will be read up to byte `limit`. Returns `false` if
+    /// that file is not being prefetched.
+    ///
+    /// Files must be opened in order, and `limit` must not exceed the file's length.
     pub(crate) fn open(&mut self, path: &Path, limit: u64) -> bool {
-        // Segments are named after their offsets, in as many digits each.
+        // Segment names are zero-padded offsets, so the paths are sorted.
         let found = self.files.binary_search_by(|file| (*file.path).cmp(path));
         let Ok(found) = found else {
             return false;
@@ -116,7 +120,7 @@ impl ReadAhead {
         assert!(self.given <= first, "{} was read", path.display());
         self.give_back();
         while self.given < first {
-            // What is left of the file before; why it can't be read matters to nobody.
+            // Discard the rest of the previous file, including any read errors.
             self.chunk = self.receive().ok();
             self.give_back();
         }
@@ -126,11 +130,11 @@ impl ReadAhead {
         true
     }
 
-    /// The header of the next batch, which is checked whole and shown to `look`; `None` exactly at
-    /// the limit.
+    /// Validates the next batch, passes it to `look` and returns its header. Returns `None` at the
+    /// limit.
     ///
     /// # Errors
-    /// `Fault` if there is no whole batch; the position stays, and nothing more is read.
+    /// Returns `Fault`, without advancing, if the batch is incomplete or corrupt.
     pub(crate) fn next(
         &mut self,
         look: impl FnOnce(&BatchHeader, &[u8]),
@@ -154,7 +158,7 @@ impl ReadAhead {
         Ok(Some(header))
     }
 
-    /// The next `count` bytes, which the file has, in one piece.
+    /// Returns the next `count` bytes as a contiguous slice. The file must contain them.
     fn bytes(&mut self, count: usize) -> Result<&[u8], ScanError> {
         if self.pieced.is_empty() {
             if self.chunk.is_none() {
@@ -178,7 +182,7 @@ impl ReadAhead {
         Ok(&self.pieced[..count])
     }
 
-    /// Takes what is left of the chunk as the first piece.
+    /// Moves the rest of the current chunk into the reassembly buffer.
     fn piece_rest(&mut self) {
         self.piece(self.rest.len());
     }
@@ -195,7 +199,7 @@ impl ReadAhead {
         if self.pieced.is_empty() {
             self.rest.start += size;
         } else {
-            // A batch is pieced together byte for byte: nothing of the next is among it.
+            // The reassembly buffer never holds bytes of the next batch.
             assert_eq!(self.pieced.len(), size, "a batch in pieces");
             self.pieced.clear();
         }
@@ -221,7 +225,7 @@ impl ReadAhead {
         reader.chunks.recv().unwrap_or_else(ended)
     }
 
-    /// Lets the chunk that was given last be read into again.
+    /// Returns the current chunk's buffer to its reader thread.
     fn give_back(&mut self) {
         if let Some(chunk) = self.chunk.take() {
             let _ = self.readers[(self.given - 1) % READERS]
@@ -239,7 +243,7 @@ fn long_files<D: Disk>(
     let mut first_chunk = 0;
     let mut files = Vec::new();
     for path in paths {
-        // Whoever reads a file without help finds out why it can't be read.
+        // An unreadable file is left to the plain scanner, which reports the error.
         let bytes = disk.file_bytes(&path).unwrap_or(0);
         if bytes >= (CHUNKS_MIN * chunk_bytes) as u64 {
             files.push(LongFile {
@@ -253,7 +257,7 @@ fn long_files<D: Disk>(
     files.into()
 }
 
-/// A reading thread: every so many-th chunk of all files.
+/// Runs reader thread `index`, which reads its round-robin share of the chunks.
 fn read_files<D: Disk>(
     disk: &D,
     files: &[LongFile],
@@ -288,7 +292,7 @@ mod tests {
     use quorate_format::{BatchBuilder, NewRecord};
     use quorate_raft::{Epoch, Offset};
 
-    /// Batches of many sizes, some larger than a chunk.
+    /// Builds a segment with batches of many sizes, some larger than a read chunk.
     fn segment() -> Vec<u8> {
         let mut bytes = Vec::new();
         for number in 0..120_usize {
@@ -300,7 +304,7 @@ mod tests {
         bytes
     }
 
-    /// Each batch's offset, and what ended the walk.
+    /// Collects each batch's offset, followed by the error that ended the scan, if any.
     fn walk(mut next: impl FnMut() -> Result<Option<Offset>, ScanError>) -> Vec<String> {
         let mut seen = Vec::new();
         loop {
@@ -316,7 +320,7 @@ mod tests {
         seen
     }
 
-    /// What is found in the files that hold `contents` up to their limits, alone and ahead.
+    /// Asserts that `ReadAhead` and `Scanner` agree on each pair of file content and limit.
     fn assert_same(contents: &[(&[u8], u64)]) {
         let disk = SimDisk::new();
         let path = |index: usize| PathBuf::from(format!("/d/{index}"));
@@ -355,7 +359,7 @@ mod tests {
             damaged[at] ^= 1;
             assert_same(&[
                 (&whole, all),
-                // Is left long before its end.
+                // This file is abandoned before its end.
                 (&whole, at as u64),
                 (&damaged, all),
                 (&whole[..at], at as u64),

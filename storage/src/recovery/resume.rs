@@ -1,10 +1,10 @@
-//! The second half of recovery. It makes the log end durably where `inspect.rs` found the end, and
-//! prepares a new active segment. A crash can interrupt each step. The next start then repeats it,
-//! with the same result.
+//! The writing half of recovery: makes the end found by `inspect.rs` durable and starts a new
+//! active segment. If a crash interrupts any step, the next startup repeats it with the same
+//! result.
 //!
-//! Readable records are not always durable, because a process may die between write and flush. So
-//! the records after the newest mark's durable point are written again and flushed before their end
-//! is reported. Their bytes stay the same: a crash in between changes nothing that the marks cover.
+//! Readable records are not necessarily durable, because a process can die between write and flush.
+//! Records after the newest mark's durable position are therefore rewritten and flushed before the
+//! log end is reported. The bytes are identical, so the marks stay valid across another crash.
 
 use crate::DerivedState;
 use crate::disk::reserve::{RESERVE_BYTES, write_file_atomically};
@@ -36,13 +36,13 @@ use std::sync::Arc;
 /// An open log.
 #[derive(Debug)]
 pub struct OpenedLog<D: Disk> {
-    /// Appends, truncates, closes.
+    /// The writer that appends to, truncates and closes the log.
     pub writer: LogWriter<D>,
-    /// Plans reads.
+    /// The in-memory index used to plan reads.
     pub index: SegmentIndex,
     /// First offset of the log.
     pub log_start: Offset,
-    /// Epoch of the record before it; 0 if there is none.
+    /// The epoch of the record before `log_start`, or 0 if there is none.
     pub start_epoch: Epoch,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotInfo>,
@@ -50,48 +50,48 @@ pub struct OpenedLog<D: Disk> {
     pub log_end: Offset,
     /// Where each epoch begins, ascending.
     pub epochs: Vec<EpochStart>,
-    /// The voters that the log names, ascending by offset: the newest, and those before it that a
-    /// truncation can bring back. None if the configuration names them.
+    /// The latest voter set and the earlier ones that a truncation could restore, in offset order.
+    /// Empty if the voters are configured statically.
     pub voters: Vec<LoggedSet>,
-    /// What the log knows of idempotent producers. Their ages are not known yet.
+    /// The derived state at the log end. Producers' idle times are not known yet.
     pub producers: DerivedState,
-    /// The same as it was at an earlier end (exclusive), for a log that is cut again; `None` if the
-    /// log was not read.
+    /// An earlier offset and the state derived from the log up to it. After a truncation, the state
+    /// can be rebuilt from there. `None` if the log was not scanned.
     pub earlier_producers: Option<(Offset, DerivedState)>,
-    /// What was found and done.
+    /// A summary of the recovery.
     pub report: RecoveryReport,
 }
 
-/// What recovery found and did.
+/// A summary of the log state that recovery found and the changes it made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Directory of the log.
     pub dir: PathBuf,
-    /// There was no log; it was created.
+    /// Whether the log was newly created.
     pub is_new: bool,
-    /// The log had been closed cleanly.
+    /// Whether the log had been closed cleanly.
     pub is_clean: bool,
-    /// The log was written by Kafka and is taken over.
+    /// Whether the log was written by Kafka and has now been adopted.
     pub is_foreign: bool,
-    /// Segments that hold batches.
+    /// The number of non-empty segments.
     pub segments: usize,
     /// Batches that were read; `None` if the log was closed cleanly and not read.
     pub batches: Option<u64>,
-    /// Where reading began: earlier records were durable long before the process died.
+    /// The offset at which the scan started. Earlier records were already known to be durable.
     pub read_from: Offset,
-    /// Bytes of these batches.
+    /// The total size of the log's batches.
     pub bytes: u64,
-    /// First offset.
+    /// The log start offset.
     pub log_start: Offset,
-    /// End (exclusive).
+    /// The log end offset (exclusive).
     pub log_end: Offset,
     /// Epoch of the last batch; 0 for an empty log.
     pub end_epoch: Epoch,
-    /// Bytes that were there but perhaps not durable, and were written again.
+    /// The number of bytes rewritten because they were readable but possibly not durable.
     pub rewritten_bytes: u64,
-    /// What was cut off.
+    /// The torn write that was truncated, if any.
     pub torn: Option<Torn>,
-    /// Entries of the epoch checkpoint that were dropped: nothing of these epochs had been written.
+    /// The number of epoch checkpoint entries dropped because their epochs had no records.
     pub epochs_dropped: usize,
 }
 
@@ -141,7 +141,7 @@ impl fmt::Display for RecoveryReport {
     }
 }
 
-/// Acts on what was found.
+/// Applies the result of an inspection to the directory and opens the log for writing.
 pub(crate) fn repair<D: Disk>(
     disk: D,
     config: LogConfig,
@@ -174,7 +174,7 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
     let rewritten_bytes = repair.settle_tail()?;
     repair.tidy()?;
     let epochs_dropped = repair.settle_epochs()?;
-    // Only now: from here on the segments are ours and marks count.
+    // Write the identity only now, because it switches recovery from Kafka's rules to marks.
     let (identity, names_voters) = repair.identity()?;
     let active = repair.activate(identity, Layout::for_data(config.segment_bytes))?;
     KnownEnd::writing(found.log_end, found.log_end).write(&disk, &config.dir)?;
@@ -219,7 +219,7 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
     })
 }
 
-/// The voters that the log names, ascending by offset.
+/// Returns the latest voter sets from the snapshot and the log, in offset order.
 pub(crate) fn newest_voters(found: &Found) -> Vec<LoggedSet> {
     let mut voters = found.voter_sets.sets();
     let is_first = |set: &&LoggedSet| voters.first().is_none_or(|first| set.offset < first.offset);
@@ -240,8 +240,8 @@ impl<D: Disk> Repair<'_, D> {
         self.disk
             .create_dir_all(self.dir)
             .during(Operation::CreateDir, self.dir)?;
-        // The process may have died while the last segment got its name. The segment before it
-        // must not be sealed, nor an end be noted, while a power cut can take that name away.
+        // The process may have died while renaming the last segment. Make the rename durable before
+        // sealing the previous segment or recording the log end.
         if !self.found.segments.is_empty() && self.found.clean.is_none() {
             let synced = self.disk.sync_dir(self.dir);
             synced.during(Operation::FlushDir, self.dir)?;
@@ -260,8 +260,7 @@ impl<D: Disk> Repair<'_, D> {
             .during(Operation::WriteStateFile, &self.dir.join(name))
     }
 
-    /// A roll may have been cut short after the new segment had its name: the one before it was cut
-    /// to its end, or is to be, and perhaps not flushed since.
+    /// Seals and flushes the second-to-last segment, in case a crash interrupted a roll.
     fn seal_last_but_one(&self) -> Result<(), StorageError> {
         let Some(&segment) = self.found.segments.iter().rev().nth(1) else {
             return Ok(());
@@ -278,7 +277,7 @@ impl<D: Disk> Repair<'_, D> {
         file.sync_all().during(Operation::Flush, &path)
     }
 
-    /// Makes the end of the last segment durable and exact. Returns the bytes written again.
+    /// Seals the last segment durably at the recovered end. Returns the number of bytes rewritten.
     fn settle_tail(&self) -> Result<u64, StorageError> {
         let (Some(&base), Some(position)) = (self.found.segments.last(), self.tail_position())
         else {
@@ -331,7 +330,7 @@ impl<D: Disk> Repair<'_, D> {
             .during(Operation::FlushDir, self.dir)
     }
 
-    /// Makes the checkpoint say what the batches say. Returns how many entries it had too many.
+    /// Rewrites the epoch checkpoint to match the batches. Returns the number of entries dropped.
     fn settle_epochs(&self) -> Result<usize, StorageError> {
         let stored = self.found.checkpoint.as_ref();
         if stored == Some(&self.found.epochs) {
@@ -342,8 +341,8 @@ impl<D: Disk> Repair<'_, D> {
         Ok(before.saturating_sub(self.found.epochs.len()))
     }
 
-    /// The log's identity, and whether it says that the log names the voters. That is not added to
-    /// one that is there: another release may still go back to it.
+    /// Returns the log identity and whether the log stores its voter set, creating `quorate-log` if
+    /// needed. An existing file is left unchanged, so that a downgrade remains possible.
     fn identity(&self) -> Result<(LogIdentity, bool), StorageError> {
         if let Some(identity) = self.found.identity {
             return Ok((identity, self.found.names_voters));

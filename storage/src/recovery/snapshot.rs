@@ -1,8 +1,7 @@
-//! Which snapshots a start finds, and whether the log may begin where it does: the records before
-//! its first segment must be in a snapshot.
+//! Finds snapshots at startup and checks that one covers the records before the log start.
 //!
-//! A snapshot that Quorate wrote got its name when all of it was durable, so its first and its last
-//! batch are looked at. The rest is checked when it is read. Kafka's snapshots are read as a whole.
+//! Quorate renames a snapshot into place only once it is durable, so just its first and last
+//! batches are checked here. The rest is checked when read. Kafka's snapshots are checked in full.
 
 use crate::disk::Disk;
 use crate::error::RecoveryError;
@@ -16,8 +15,10 @@ use quorate_format::LogIdentity;
 use quorate_raft::Offset;
 use std::path::Path;
 
-/// The snapshots of a log that begins at `log_start`, ascending. A damaged one counts only if no
-/// other excuses what is missing (Kafka's rule, `KafkaRaftLog.recoverAndLoadSnapshots`).
+/// Returns the valid snapshots that end at or after `log_start`, oldest first.
+///
+/// Corrupt snapshots are skipped. If no valid one remains and the log does not start at offset 0,
+/// this fails (as in `KafkaRaftLog.recoverAndLoadSnapshots`).
 pub(crate) fn sound_snapshots<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -48,22 +49,25 @@ pub(crate) fn sound_snapshots<D: Disk>(
     }
 }
 
-/// The newest snapshot of a log that ends at `log_end`. One that ends later was loaded before a
-/// crash, and never took the place of the log.
+/// Returns the newest snapshot ending at or before `log_end`. Any later one was downloaded before a
+/// crash and never installed.
 pub(crate) fn newest_within(snapshots: &[SnapshotInfo], log_end: Offset) -> Option<SnapshotInfo> {
     let within = |snapshot: &&SnapshotInfo| snapshot.id.offset <= log_end;
     snapshots.iter().rfind(within).cloned()
 }
 
-/// Whether this is a snapshot of the log that is not among the `sound` ones.
+/// Returns whether the file `name` is a corrupt snapshot: one that ends at or after `log_start` but
+/// is missing from the valid snapshots in `sound`.
 pub(crate) fn is_damaged_snapshot(name: &str, sound: &[SnapshotInfo], log_start: Offset) -> bool {
     let id = parse_snapshot_id(name).filter(|_| !is_first_snapshot(name));
     id.is_some_and(|id| id.offset >= log_start && sound.iter().all(|sound| sound.id != id))
 }
 
-/// The snapshot that must replace the log: the log needs one, and is the continuation of none. A
-/// repair has loaded it then. The log is shorter or has diverged, so it has nothing more that can
-/// be committed.
+/// Returns the newest snapshot if it must replace the whole log.
+///
+/// A log that starts after offset 0 must contain the end of some snapshot, with a matching epoch.
+/// That can fail after a repair has downloaded a snapshot. The log is then shorter or has diverged,
+/// so replacing it loses nothing that could be committed.
 pub(crate) fn replacing_snapshot<'a>(
     snapshots: &'a [SnapshotInfo],
     found: &Found,
@@ -82,7 +86,7 @@ pub(crate) fn replacing_snapshot<'a>(
     snapshots.last().filter(|_| is_needed)
 }
 
-/// Says durably that the snapshot replaces the whole log. The start then removes the segments.
+/// Durably records that `snapshot` replaces the whole log. Recovery then removes the segments.
 pub(crate) fn begin_replacing<D: Disk>(
     disk: &D,
     dir: &Path,

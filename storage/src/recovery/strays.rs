@@ -1,5 +1,5 @@
-//! Finds snapshot files that somebody has put into the folder of a log. A start would take them for
-//! the log's own, and remove the records before their end.
+//! Detects foreign snapshots copied into a log directory. Startup would otherwise adopt them and
+//! remove the records before their end.
 
 use crate::disk::Disk;
 use crate::error::{Operation, StorageError};
@@ -11,7 +11,7 @@ use quorate_raft::{HistoryId, Offset};
 use std::io;
 use std::path::Path;
 
-/// Whether a node keeps its log in this folder.
+/// Returns whether `dir` is a node's log directory.
 #[doc(hidden)]
 #[must_use]
 pub fn is_log_folder(dir: &Path) -> bool {
@@ -23,8 +23,9 @@ fn history_of<D: Disk>(disk: &D, snapshot: &Path) -> Option<HistoryId> {
     read_header(disk, snapshot).ok()?.0.history
 }
 
-/// The history that the newest snapshot in `dir` names. A log that has lost the file of its history
-/// must not draw another id, or its own snapshots would look like strays.
+/// Returns the history ID (which distinguishes unrelated logs) from the newest snapshot in `dir`
+/// that has one. A log that lost its `quorate-history` file must reuse this ID, or it would reject
+/// its own snapshots.
 #[doc(hidden)]
 pub fn history_of_snapshots<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> {
     let names = disk.list(dir).ok()?;
@@ -36,14 +37,19 @@ pub fn history_of_snapshots<D: Disk>(disk: &D, dir: &Path) -> Option<HistoryId> 
         .find_map(|name| history_of(disk, &dir.join(name)))
 }
 
-/// Refuses a snapshot of another cluster than `cluster_id` or of another history, and a file of
-/// `quorate checkpoint`.
+/// Fails if `dir` contains a snapshot that does not belong to this log.
 ///
-/// Such a file looks like a snapshot of Kafka. So it is refused only if the log has a history id,
-/// which Kafka's quorums lack, and has its records without the file.
+/// Three kinds of file are rejected:
+/// - A snapshot from another cluster.
+/// - A snapshot with another history ID, such as one from before a restore.
+/// - An export written by `quorate checkpoint`.
+///
+/// An export has the same format as a snapshot written by Kafka, which the log may need. So a file
+/// in that format is accepted if the log is incomplete without it. It is also accepted if the log
+/// has no history ID, as is the case for Kafka's logs.
 ///
 /// # Errors
-/// The first such file. Damage is left to [`crate::open_log`].
+/// Reports the first rejected file. Corruption is left to [`crate::open_log`].
 #[doc(hidden)]
 pub fn refuse_stray_snapshots<D: Disk>(
     disk: &D,

@@ -1,12 +1,10 @@
-//! Opening a log that was closed cleanly without reading it. Part of `inspect.rs`: finds out what
-//! is there from the directory, the clean-shutdown marker and the last few kilobytes.
+//! The fast path for a cleanly closed log, which reads only metadata and the last few kilobytes.
 //!
-//! All that the marker vouches for was durable before it, and the marker goes before the first
-//! append, so after a crash there is none. What a disk may have done to the bytes meanwhile is
-//! found where it counts: every batch is checked again when it is read (`read.rs`).
+//! Everything that the clean-shutdown marker describes was durable before the marker was written.
+//! The marker is removed before the first append, so it never exists after a crash. Corruption at
+//! rest is still detected, because every batch is verified when read (`read.rs`).
 //!
-//! It never refuses a log and never guesses: whatever is not exactly as it was left makes it
-//! decline, and then everything is read and the usual rules decide and name the fault.
+//! This path never rejects a log. On any mismatch it falls back to the scan in `inspect.rs`.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
 use crate::log::clean_shutdown::manifest;
@@ -23,7 +21,7 @@ use crate::recovery::snapshot::newest_within;
 use crate::segment::{SegmentFile, segment_path};
 use quorate_raft::{Epoch, Offset};
 
-/// What is in the directory, if the log was closed cleanly and is as it was left.
+/// Returns the log's state without a scan, if the directory matches its clean-shutdown marker.
 pub(crate) fn trust<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
@@ -89,8 +87,8 @@ pub(crate) fn trust<D: Disk>(
     })
 }
 
-/// Whether the index files of the segment at `base` are there. Reads go without them, only slower;
-/// so a start that reads everything makes them anew.
+/// Returns whether both index files of the segment at `base` exist. Reads are slower without them,
+/// so a full recovery scan rebuilds them.
 pub(crate) fn has_indexes(what: &Inspection<'_>, directory: &Directory, base: Offset) -> bool {
     let files = [SegmentFile::OffsetIndex, SegmentFile::TimeIndex];
     files.into_iter().all(|file| {
@@ -106,7 +104,7 @@ pub(crate) fn has_indexes(what: &Inspection<'_>, directory: &Directory, base: Of
     })
 }
 
-/// Whether the segment at `base` ends with a whole batch that is the log's last.
+/// Returns `Some` if the segment at `base` ends with an intact batch at the offset and epoch `end`.
 fn check_end<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,

@@ -1,5 +1,5 @@
-//! Whether a row of batches is a whole snapshot: a header, batches that follow each other, and a
-//! footer. In Kafka's snapshots they follow without gaps. In ours each keeps its offsets.
+//! Validates a snapshot's structure: a header, batches in offset order, and a footer. Kafka's
+//! snapshots have contiguous offsets, while Quorate's keep the log's offsets and may have gaps.
 
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
@@ -10,22 +10,23 @@ use quorate_format::{BatchError, BatchHeader, SnapshotFooter, SnapshotHeader, pl
 use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::Path;
 
-/// Looks at the batches of a snapshot, in order.
+/// An incremental validator for the sequence of batches in a snapshot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BatchOrder {
-    /// `None` before the header.
+    /// The lowest offset allowed for the next batch, or `None` before the header.
     next: Option<Offset>,
-    /// Batches keep the offsets that they have in the log.
+    /// Whether batches keep their log offsets, so that gaps are allowed.
     has_gaps: bool,
     id: Option<OffsetAndEpoch>,
     has_footer: bool,
-    /// Of the offsets and epochs so far.
+    /// The running checksum of batch offsets and epochs.
     sum: u32,
     /// Where the next batch begins.
     position: u64,
 }
 
-/// The end of the last data record in a snapshot, or 0. Release 0.2.0 does not store it.
+/// Scans a snapshot for the offset after its last data record, and returns 0 if it has none.
+/// Snapshots from release 0.2.0 do not store this offset.
 pub(crate) fn data_end_in<D: Disk>(disk: &D, path: &Path) -> Result<Offset, RecoveryError> {
     let mut end = Offset(0);
     check_batches(disk, path, |header, _| {
@@ -92,7 +93,7 @@ impl BatchOrder {
         Ok(())
     }
 
-    /// Nothing more comes.
+    /// Checks, at the end of the file, that the footer was seen.
     pub(crate) fn end(&self) -> Result<(), Fault> {
         match self.has_footer {
             true => Ok(()),
@@ -106,7 +107,7 @@ pub(crate) fn check_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<(), Recov
     check_batches(disk, path, |_, _| Ok(()))
 }
 
-/// The same, and hands `see` each batch that is as it should be.
+/// Validates a snapshot and passes each valid batch to `see`.
 pub(crate) fn check_batches<D: Disk>(
     disk: &D,
     path: &Path,
@@ -115,7 +116,7 @@ pub(crate) fn check_batches<D: Disk>(
     scan_batches(disk, path, false, see)
 }
 
-/// The same through a memory map, for a command that runs offline.
+/// Validates a snapshot like [`check_batches`], but through a memory map. Only for offline tools.
 pub(crate) fn check_mapped<D: Disk>(
     disk: &D,
     path: &Path,
@@ -158,11 +159,11 @@ fn scan_batches<D: Disk>(
     }
 }
 
-/// The same for a snapshot that comes in pieces.
+/// A validator for a snapshot that arrives in arbitrary chunks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamCheck {
     order: BatchOrder,
-    /// Of a batch that is not whole yet.
+    /// The buffered bytes of an incomplete batch.
     rest: Vec<u8>,
 }
 
@@ -198,8 +199,11 @@ impl StreamCheck {
     }
 }
 
-/// The offset after the last record of a snapshot. That of a restore ends a whole gap later. A
-/// damaged snapshot may have records up to its end.
+/// Returns the offset after a snapshot's last data record. A restore skips many offsets, so this
+/// can be far below the snapshot's end offset.
+///
+/// Falls back to the end offset if the snapshot is damaged, has no data records or was written by
+/// Kafka.
 pub(super) fn records_end<D: Disk>(disk: &D, dir: &Path, snapshot: &SnapshotInfo) -> Offset {
     let mut end = None;
     let read = check_batches(disk, &snapshot.path(dir), |header, _| {

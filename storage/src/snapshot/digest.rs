@@ -3,7 +3,8 @@
 use siphasher::sip::SipHasher13;
 use std::hash::Hasher;
 
-/// A fixed random number for each value of a byte. Nodes compare the sums, so it must not change.
+/// A pseudorandom weight for each byte value, summed to form an order-independent checksum. Nodes
+/// compare these checksums, so the table must never change.
 const WEIGHTS: [u64; 256] = {
     let mut weights = [0; 256];
     let mut byte = 0;
@@ -18,14 +19,14 @@ const WEIGHTS: [u64; 256] = {
     weights
 };
 
-/// The hashes of the bytes of a saved state.
+/// Hashes of a serialized state machine, which replicas compare to detect divergence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct StateDigest {
     /// SipHash-1-3, with zeros as the key.
     pub hash: u64,
-    /// The same bytes in another order have the same sum, such as the entries of two equal hash
-    /// maps. It is never 0.
+    /// An order-independent checksum, so that equal hash maps match regardless of iteration order.
+    /// Never 0.
     pub byte_sum: u64,
 }
 

@@ -1,6 +1,7 @@
-//! Stores a snapshot that another node sends, piece by piece. Each batch is checked as it comes, so
-//! that the end of a large snapshot costs no more than any other piece. The file gets its name when
-//! all of it is there, sound and durable. There is one download at a time.
+//! Stores a snapshot received in chunks from another node.
+//!
+//! Batches are validated as they arrive, so no long check is needed at the end. The file is renamed
+//! into place once it is complete and durable. Only one download runs at a time.
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
@@ -11,10 +12,10 @@ use bytes::Bytes;
 use quorate_raft::OffsetAndEpoch;
 use std::path::{Path, PathBuf};
 
-/// Bytes after which what was stored is flushed.
+/// The number of bytes written between flushes.
 const FLUSH_BYTES: u64 = 8 * 1024 * 1024;
 
-/// End of the name of an unfinished download. The node may be making the same snapshot itself.
+/// The suffix of an incomplete download, distinct from that of a snapshot being built locally.
 const LOADING_SUFFIX: &str = "-loading.checkpoint.part";
 
 /// A snapshot that is being received.
@@ -27,13 +28,13 @@ pub struct Download {
     check: StreamCheck,
 }
 
-/// Why a piece was not taken.
+/// An error from storing a snapshot chunk.
 #[derive(Debug, thiserror::Error)]
 pub enum DownloadError {
     /// The disk failed, or is full.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// It is no snapshot, or a damaged one.
+    /// The received data is not a valid snapshot.
     #[error("the snapshot that the leader sends is damaged: {0}")]
     Damaged(String),
 }
@@ -48,7 +49,7 @@ impl From<RecoveryError> for DownloadError {
 }
 
 impl Download {
-    /// Nothing of the snapshot `id` is there yet.
+    /// Starts a download of snapshot `id` into `dir`.
     #[must_use]
     pub fn new(dir: &Path, id: OffsetAndEpoch) -> Self {
         Self {
@@ -60,13 +61,13 @@ impl Download {
         }
     }
 
-    /// The snapshot that is received.
+    /// Returns the ID of the snapshot being downloaded.
     #[must_use]
     pub fn id(&self) -> OffsetAndEpoch {
         self.id
     }
 
-    /// Bytes that are stored.
+    /// Returns the number of bytes stored so far.
     #[must_use]
     pub fn stored(&self) -> u64 {
         self.stored
@@ -75,7 +76,7 @@ impl Download {
     /// Removes what unfinished downloads have left in `dir`.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     #[doc(hidden)]
     pub fn remove_unfinished<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
         let names = disk.list(dir).during(Operation::List, dir)?;
@@ -93,10 +94,10 @@ impl Download {
         ))
     }
 
-    /// Stores the next piece of a snapshot of `size` bytes. The snapshot, once it is whole.
+    /// Appends a chunk of a snapshot of `size` bytes. Returns the snapshot once it is complete.
     ///
     /// # Errors
-    /// See [`DownloadError`]. What was stored is of no use then.
+    /// See [`DownloadError`]. The download must then be restarted.
     pub fn store<D: Disk>(
         &mut self,
         disk: &D,

@@ -1,7 +1,7 @@
-//! The records and tombstones that a snapshot leaves out for their age or the size of the log.
+//! Retention: decides which records and tombstones a snapshot drops.
 //!
-//! A member of a quorum gets both limits from its leader. A plan without them goes by the times of
-//! its own snapshots and segments, which is right only for a log without other replicas.
+//! In a quorum, the leader supplies both cutoff offsets. Without them the plan uses local snapshot
+//! and segment times, which is correct only for an unreplicated log.
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, read_full};
 use crate::error::{Context, Operation, StorageError};
@@ -15,11 +15,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// Earlier snapshots that are remembered.
+/// The maximum number of earlier snapshots listed in a header.
 const EARLIER_MAX: usize = 1000;
 
 impl SnapshotPlan {
-    /// With `delete`, the records before `end` go, whatever their timestamps are.
+    /// Expires the records before `end` regardless of timestamps, under the `delete` policy.
     #[doc(hidden)]
     #[must_use]
     pub fn with_expired_end(mut self, end: Offset) -> Self {
@@ -27,7 +27,7 @@ impl SnapshotPlan {
         self
     }
 
-    /// With `compact`, only the tombstones before `end` go.
+    /// Limits tombstone removal to offsets before `end`, under the `compact` policy.
     #[doc(hidden)]
     #[must_use]
     pub fn with_tombstones_end(mut self, end: Offset) -> Self {
@@ -35,7 +35,7 @@ impl SnapshotPlan {
         self
     }
 
-    /// Stores the ages of the records first.
+    /// Makes the job persist the record ages before it builds the snapshot.
     #[doc(hidden)]
     #[must_use]
     pub fn storing(mut self, ages: Ages) -> Self {
@@ -43,15 +43,16 @@ impl SnapshotPlan {
         self
     }
 
-    /// Set to true, it ends the work with [`Stopped`](crate::SnapshotError::Stopped).
+    /// Returns a flag that, when set, cancels the job with
+    /// [`Stopped`](crate::SnapshotError::Stopped).
     #[doc(hidden)]
     #[must_use]
     pub fn stop_switch(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.stop)
     }
 
-    /// Earlier snapshots and this one. Of those so old that they say no more than the next one,
-    /// only the last is kept.
+    /// Returns the end offsets and creation times of past snapshots and of the new one, which ends
+    /// at `end`. Among the entries older than `delete.retention.ms`, only the newest is kept.
     pub(super) fn earlier(&self, end: Offset) -> Vec<(Offset, i64)> {
         let known = self.previous.iter().flat_map(|previous| &previous.earlier);
         let mut earlier: Vec<(Offset, i64)> = known.copied().collect();
@@ -60,7 +61,7 @@ impl SnapshotPlan {
         let old = earlier.iter().rposition(is_old).unwrap_or(0);
         earlier.drain(..old);
         if earlier.len() > EARLIER_MAX {
-            // The later of two neighbours speaks for both: its records are kept for longer.
+            // Keep the later entry of each pair, which can only lengthen retention.
             let mut number = earlier.len();
             earlier.retain(|_| {
                 number -= 1;
@@ -74,7 +75,7 @@ impl SnapshotPlan {
         made_ms.saturating_add(self.policy.delete_retention_ms) <= self.now_ms
     }
 
-    /// Tombstones before this offset have expired.
+    /// Returns the offset below which tombstones have expired.
     pub(super) fn tombstones_end(&self) -> Offset {
         if self.is_mutant(SnapshotMutant::DeletionsForgotten) {
             return Offset(i64::MAX);
@@ -86,8 +87,8 @@ impl SnapshotPlan {
         })
     }
 
-    /// The records before this offset go whatever their timestamps are: they exceed
-    /// `retention.bytes`, or the leader has had them for `retention.ms`.
+    /// Returns the offset below which records expire regardless of timestamps, because they exceed
+    /// `retention.bytes` or the leader has held them for `retention.ms`.
     pub(super) fn surplus_end(&self) -> Offset {
         let mut end = self.expired_end;
         let mut bytes = self.index.least_bytes();
@@ -102,7 +103,7 @@ impl SnapshotPlan {
         end
     }
 
-    /// Where the log is to begin. Whole segments also go by their timestamps.
+    /// Returns the new log start under all retention rules, including segment timestamps.
     pub(super) fn retained_from<D: Disk>(&self, disk: &D) -> Result<Offset, StorageError> {
         let mut start = self.surplus_end().max(self.index.log_start());
         if self.policy.retention_ms < 0 {
@@ -132,9 +133,10 @@ impl SnapshotPlan {
     }
 }
 
-/// The largest timestamp of a finished segment, in ms. `None` if its index is not written yet.
+/// Returns the largest timestamp of a finished segment, in ms. `None` if its index is not written
+/// yet.
 fn newest_time<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<Option<i64>, StorageError> {
-    /// A timestamp and an offset.
+    /// The size of a `.timeindex` entry.
     const ENTRY_BYTES: u64 = 12;
     let path = segment_path(dir, base, SegmentFile::TimeIndex);
     let file = found(disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;

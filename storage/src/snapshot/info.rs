@@ -1,4 +1,4 @@
-//! What is known of a snapshot file without reading its records.
+//! Snapshot metadata, read from the header and footer.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
@@ -11,83 +11,86 @@ use quorate_raft::{Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A whole snapshot on the disk.
+/// The metadata of a complete snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
-    /// Its end offset (exclusive), and the epoch of the last record before it.
+    /// The snapshot's end offset (exclusive) and last epoch.
     pub id: OffsetAndEpoch,
     /// Size of the file.
     pub bytes: u64,
-    /// Timestamp of the last record that it covers, in ms.
+    /// The timestamp of the last record that the snapshot covers, in milliseconds.
     pub last_timestamp_ms: i64,
-    /// The first offset that consumers can ask for. `None`: the snapshot is not for consumers,
-    /// because Kafka has numbered its records anew.
+    /// The first offset that consumers can fetch. `None` for Kafka's snapshots, whose records are
+    /// renumbered.
     pub readable_from: Option<Offset>,
-    /// The id of the cluster, if the file says it.
+    /// The cluster ID, if the file records one.
     pub cluster_id: Option<String>,
-    /// The voters, and how much of the log is kept, at the end of the snapshot.
+    /// The voter set and cleanup policy at the snapshot's end.
     pub voters: Option<LoggedSet>,
-    /// The state that stands before its batches.
+    /// The metadata of the state machine image that precedes the batches, if any.
     #[doc(hidden)]
     pub state: Option<SavedState>,
-    /// Ends of earlier snapshots, ascending, and when they were made, in ms.
+    /// The end offset and creation time (in milliseconds) of earlier snapshots and this one, oldest
+    /// first.
     pub(crate) earlier: Vec<(Offset, i64)>,
-    /// See [`SnapshotHeader::first_tombstone`].
+    /// The offset of the first tombstone that can expire. See [`SnapshotHeader::first_tombstone`].
     pub(crate) first_tombstone: Option<Offset>,
-    /// No tombstone at or after this offset was removed.
+    /// The offset from which compaction has kept all tombstones.
     #[doc(hidden)]
     pub tombstones_from: Offset,
-    /// Offsets of some batches, ascending, and where they stand.
+    /// A sparse index of batch offsets and file positions, ascending.
     pub(crate) index: Arc<Vec<(Offset, u64)>>,
-    /// Offsets, ascending, and the largest timestamp before each.
+    /// The time index, sorted by offset. Each entry holds an offset and the largest timestamp of
+    /// the records before it.
     pub(crate) times: Arc<Vec<(Offset, i64)>>,
-    /// Checksums of the offsets and epochs in each part of the file (`scan.rs`).
+    /// Checksums of the batches' offsets and epochs: one for the header, one per index interval and
+    /// one for the footer.
     pub(crate) sums: Arc<Vec<u32>>,
-    /// Where the records begin and end.
+    /// The start and end file positions of the batches between header and footer.
     pub(crate) data: (u64, u64),
 }
 
-/// The path of the snapshot `id` in `dir`.
+/// Returns the path of the snapshot `id` in `dir`.
 pub(crate) fn path_of(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
     dir.join(snapshot_name(id.offset, id.epoch))
 }
 
 impl SnapshotInfo {
-    /// Its file in the directory of the log.
+    /// Returns the snapshot's path in the log directory `dir`.
     #[must_use]
     pub fn path(&self, dir: &Path) -> PathBuf {
         path_of(dir, self.id)
     }
 
-    /// When it was made, in ms since 1970. Kafka's snapshots do not say it.
+    /// Returns the creation time in Unix milliseconds, which Kafka's snapshots lack.
     #[must_use]
     pub fn made_ms(&self) -> Option<i64> {
         self.earlier.last().map(|(_, made_ms)| *made_ms)
     }
 
-    /// Bytes of the batches that it has from the log.
+    /// Returns the size of the batches between header and footer.
     #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> u64 {
         self.data.1.saturating_sub(self.data.0)
     }
 
-    /// Whether it holds any batch of the log.
+    /// Returns whether the snapshot has any batch besides header and footer.
     #[doc(hidden)]
     #[must_use]
     pub fn has_records(&self) -> bool {
         self.data.0 < self.data.1
     }
 
-    /// Whether consumers read the offsets before its end from it. If it holds only a state, they
-    /// read what the segments still have.
+    /// Returns whether consumers read old offsets from this snapshot. If it holds only a state
+    /// machine image, they read the remaining segments instead.
     #[doc(hidden)]
     #[must_use]
     pub fn serves_consumers(&self) -> bool {
         self.readable_from.is_some() && self.state.is_none_or(|state| state.end < self.id.offset)
     }
 
-    /// The end of the snapshot that it was made from, or 0.
+    /// Returns the end offset of the previous snapshot, or 0.
     #[doc(hidden)]
     #[must_use]
     pub fn previous_end(&self) -> Offset {
@@ -97,7 +100,9 @@ impl SnapshotInfo {
             .map_or(Offset(0), |(end, _)| *end)
     }
 
-    /// The start of the log for consumers. From `readable_from` to here were only control records.
+    /// Returns the log start offset to report to consumers, or `None` if they do not read from this
+    /// snapshot. The result exceeds `readable_from` only if the offsets in between held no data
+    /// records.
     #[doc(hidden)]
     #[must_use]
     pub fn earliest_offset(&self) -> Option<Offset> {
@@ -111,7 +116,7 @@ impl SnapshotInfo {
             .filter(|_| self.serves_consumers())
     }
 
-    /// No tombstone before this offset can expire.
+    /// Returns a lower bound on the offset of the first tombstone that can expire.
     #[doc(hidden)]
     #[must_use]
     pub fn first_tombstone(&self) -> Offset {
@@ -119,14 +124,14 @@ impl SnapshotInfo {
         first.unwrap_or(Offset(i64::MAX))
     }
 
-    /// Whether it may hold a value beside its tombstone, as one does that a restore has written.
+    /// Returns whether the snapshot may contain several records per key, as after a restore.
     #[doc(hidden)]
     #[must_use]
     pub fn may_repeat_keys(&self) -> bool {
         self.first_tombstone.is_none() && self.first_tombstone() < self.id.offset
     }
 
-    /// Takes what the first batch says, for a file of `bytes` bytes.
+    /// Builds the metadata from the header and footer of a file of size `bytes`.
     pub(crate) fn new(
         header: SnapshotHeader,
         id: OffsetAndEpoch,
@@ -164,7 +169,7 @@ fn corrupt(path: &Path, position: u64, expected: &str, found: impl ToString) -> 
     }
 }
 
-/// Reads the first batch of a snapshot, with its size.
+/// Reads a snapshot's first batch, and returns the decoded snapshot metadata and the batch header.
 pub(crate) fn read_header<D: Disk>(
     disk: &D,
     path: &Path,
@@ -186,7 +191,8 @@ pub(crate) fn read_header<D: Disk>(
     }
 }
 
-/// The index in the footer and where that begins. `None` if the file has none: Kafka wrote it.
+/// Reads the footer's index and its file position. Returns `None` if there is no index, as in
+/// Kafka's snapshots.
 fn read_footer(file: &impl DiskFile, bytes: u64) -> Option<(SnapshotFooter, u64)> {
     let mut last_bytes = [0; 5];
     read_full(file, &mut last_bytes, bytes.checked_sub(5)?).ok()?;
@@ -196,10 +202,10 @@ fn read_footer(file: &impl DiskFile, bytes: u64) -> Option<(SnapshotFooter, u64)
     Some((SnapshotFooter::decode(batch.bytes)?, start))
 }
 
-/// Reads what the snapshot at `path` says of itself.
+/// Reads the metadata of the snapshot at `path`.
 ///
 /// # Errors
-/// If it has no whole header, or the header and the file's name disagree.
+/// Fails if the header or footer is invalid, or the header disagrees with the file name.
 pub fn open_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, RecoveryError> {
     let (header, first) = read_header(disk, path)?;
     let file = disk.open(path, OpenMode::Read);

@@ -8,10 +8,11 @@ use crate::snapshot::latest::{Latest, OFFSETS_MAX};
 use quorate_raft::Offset;
 use std::hash::{BuildHasher, RandomState};
 
-/// Keys that are remembered at once, at most: 256 MiB.
+/// The maximum number of keys per compaction pass, which takes about 256 MiB.
 pub(crate) const KEYS_MAX: usize = 12_000_000;
 
-/// Hash, and the offset less the first one plus 1; 0 in an empty slot.
+/// A hash table entry. The first three words are a 96-bit hash of the key. The last is the key's
+/// relative offset plus 1, or 0 if the entry is empty.
 type Slot = [u32; 4];
 
 #[derive(Debug)]
@@ -23,7 +24,7 @@ pub(crate) struct KeyMap {
 }
 
 impl KeyMap {
-    /// A map for up to `keys` keys of records from offset `first` on.
+    /// Creates a map for up to `keys` keys, with offsets starting at `first`.
     pub(crate) fn new(first: Offset, keys: usize) -> Self {
         Self {
             // A quarter stays free, so that searches are short.
@@ -34,18 +35,18 @@ impl KeyMap {
         }
     }
 
-    /// Whether `keys` more are sure to fit.
+    /// Returns whether the map has capacity for `keys` additional keys.
     pub(crate) fn has_room(&self, keys: usize) -> bool {
         // A search for a missing key ends only at a free slot.
         self.used + keys <= self.slots.len() - (self.slots.len() / 4).max(1)
     }
 
-    /// The highest offset that the map can hold (exclusive).
+    /// Returns the highest offset that the map can hold (exclusive).
     pub(crate) fn end(&self) -> Offset {
         Offset(self.first.0.saturating_add(OFFSETS_MAX))
     }
 
-    /// Adds the newest record of each key.
+    /// Adds the offset of each key's newest record to the set `latest`.
     pub(crate) fn add_to(&self, latest: &mut Latest) {
         let used = self.slots.iter().filter(|slot| slot[3] != 0);
         used.for_each(|slot| latest.add(Offset(self.first.0 + i64::from(slot[3]) - 1)));
@@ -56,7 +57,7 @@ impl KeyMap {
         (first.hash_one(key), (second.hash_one(key) >> 32) as u32)
     }
 
-    /// The slot of a key, or the empty one where it belongs.
+    /// Returns the slot of a key, or the empty one where it belongs.
     fn find(&self, key: &[u8]) -> (usize, Slot) {
         let (first, second) = self.hash(key);
         let hash = [(first >> 32) as u32, first as u32, second];
@@ -72,10 +73,10 @@ impl KeyMap {
         }
     }
 
-    /// The newest record with this key is at `offset`.
+    /// Records `offset` as the latest offset of `key`.
     ///
     /// # Panics
-    /// If there is no room, or the offset is out of range.
+    /// Panics if the map is full or the offset is out of range.
     pub(crate) fn insert(&mut self, key: &[u8], offset: Offset) {
         let (at, mut slot) = self.find(key);
         if slot[3] == 0 {
@@ -87,7 +88,7 @@ impl KeyMap {
         self.slots[at] = slot;
     }
 
-    /// The offset of the newest record with this key, if there is one.
+    /// Returns the offset of the newest record with this key, if there is one.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Offset> {
         match self.find(key).1[3] {
             0 => None,

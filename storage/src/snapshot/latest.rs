@@ -1,8 +1,8 @@
-//! Which records of the log are to stay in a snapshot: a bit for each offset.
+//! A bitset of offsets, used to select the records that survive compaction.
 
 use quorate_raft::Offset;
 
-/// Offsets that one snapshot can look at: 128 MiB of bits.
+/// The maximum offset range of one compaction, which takes a 128 MiB bitset.
 pub(crate) const OFFSETS_MAX: i64 = 1 << 30;
 
 #[derive(Debug)]
@@ -12,19 +12,19 @@ pub(crate) struct Latest {
 }
 
 impl Latest {
-    /// None of the records from `first` on.
+    /// Creates an empty set for offsets starting at `first`.
     pub(crate) fn new(first: Offset) -> Self {
         let bits = Vec::new();
         Self { first, bits }
     }
 
-    /// The word and the bit of an offset.
+    /// Returns the word index and bit mask that represent `offset` in the bitset.
     fn place(&self, offset: Offset) -> (usize, u64) {
         let index = usize::try_from(offset.0 - self.first.0).expect("an offset in range");
         (index / 64, 1 << (index % 64))
     }
 
-    /// The record at this offset stays.
+    /// Adds `offset` to the set.
     pub(crate) fn add(&mut self, offset: Offset) {
         let (word, bit) = self.place(offset);
         if word >= self.bits.len() {
@@ -33,13 +33,13 @@ impl Latest {
         self.bits[word] |= bit;
     }
 
-    /// Whether it does.
+    /// Returns whether the set contains `offset`.
     pub(crate) fn has(&self, offset: Offset) -> bool {
         let (word, bit) = self.place(offset);
         self.bits.get(word).is_some_and(|bits| bits & bit != 0)
     }
 
-    /// How many records of a batch stay.
+    /// Counts the set's offsets in `from..to`.
     pub(crate) fn count(&self, from: Offset, to: Offset) -> i64 {
         let stays = |offset: &i64| self.has(Offset(*offset));
         i64::try_from((from.0..to.0).filter(stays).count()).expect("a small number")

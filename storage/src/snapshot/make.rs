@@ -1,11 +1,11 @@
-//! Makes a snapshot from the one before and the log since.
+//! Builds a snapshot from the previous snapshot and the committed log after it.
 //!
-//! With `cleanup.policy=compact` it holds the latest record of each key before its end. If there
-//! are more keys than fit into memory, the snapshot ends earlier. A newer record behind the end of
-//! the snapshot does not count, or a replica would load a state that never was. With `delete` the
-//! snapshot holds no records, only what is known of voters and producers.
+//! With `cleanup.policy=compact`, the snapshot holds the latest record of each key. If the keys do
+//! not fit in memory, it ends earlier. Records past its end never supersede records in it, or a
+//! replica would load a state that never existed. With `delete`, it holds no records, only voters,
+//! derived state and any state machine image.
 //!
-//! It blocks, and changes nothing but its own file.
+//! The work blocks and does not modify the log.
 
 mod compaction;
 mod pieces;
@@ -34,11 +34,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use summary::Summary;
 
-/// Called with the bytes that were read or written since the last call, about every mebibyte. It
-/// may wait, so that others get to the disk. False: stop.
+/// A throttling callback, invoked about once per MiB with the bytes processed since the last call.
+/// It may sleep, and returns `false` to cancel.
 pub type Pace<'a> = &'a mut dyn FnMut(u64) -> bool;
 
-/// Why there is no snapshot.
+/// An error from building a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The disk failed, or is full.
@@ -47,28 +47,28 @@ pub enum SnapshotError {
     /// The log cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The snapshot before is damaged.
+    /// An input of the new snapshot, such as the previous snapshot, is corrupt.
     #[error("{} is corrupt at byte {position}: {fault}", path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte position of the corruption.
         position: u64,
-        /// What is wrong.
+        /// A description of the corruption.
         fault: String,
     },
-    /// Whoever asked for it wants it no more.
+    /// The caller cancelled the snapshot.
     #[error("the snapshot was given up")]
     Stopped,
 }
 
-/// What a snapshot is to be made of.
+/// The inputs and settings for building a snapshot.
 #[derive(Clone, Debug)]
 pub struct SnapshotPlan {
     /// The log as it was when the plan was made.
     pub(crate) index: SegmentIndex,
     pub(crate) previous: Option<SnapshotInfo>,
-    /// All before is committed (exclusive).
+    /// The end offset (exclusive) of the committed, flushed log.
     pub(crate) committed: Offset,
     pub(crate) policy: CleanupPolicy,
     pub(crate) cluster_id: Option<String>,
@@ -78,7 +78,7 @@ pub struct SnapshotPlan {
     held_bytes_max: usize,
     outline: Option<Outline>,
     is_late: bool,
-    /// `expiry.rs` sets and explains these four.
+    /// The offset below which records expire regardless of their timestamps.
     pub(super) expired_end: Offset,
     pub(super) tombstones_end: Option<Offset>,
     pub(super) ages: Option<Ages>,
@@ -89,7 +89,8 @@ pub struct SnapshotPlan {
 }
 
 impl SnapshotPlan {
-    /// A plan for the committed part of the log of `index`. `previous`: the newest snapshot.
+    /// Creates a plan that covers the log up to `committed`. `previous` is the latest existing
+    /// snapshot.
     #[must_use]
     pub fn new(
         index: &SegmentIndex,
@@ -122,14 +123,14 @@ impl SnapshotPlan {
         }
     }
 
-    /// Remembers fewer keys at once.
+    /// Sets the maximum number of keys held in memory during compaction.
     #[must_use]
     pub fn with_keys_max(mut self, keys: usize) -> Self {
         self.keys_max = keys;
         self
     }
 
-    /// Holds less of the log in memory during compaction.
+    /// Sets the maximum number of log bytes buffered during compaction.
     #[doc(hidden)]
     #[must_use]
     pub fn with_held_bytes_max(mut self, bytes: usize) -> Self {
@@ -137,7 +138,7 @@ impl SnapshotPlan {
         self
     }
 
-    /// With `delete`, the log is not read as far as `outline` covers it.
+    /// Supplies in-memory checkpoints, which let the `delete` policy skip reading most of the log.
     #[doc(hidden)]
     #[must_use]
     pub fn with_outline(mut self, outline: &Outline) -> Self {
@@ -145,8 +146,8 @@ impl SnapshotPlan {
         self
     }
 
-    /// With `delete`, this state takes the place of all records before its end. With `keep`, it is
-    /// only hashed.
+    /// Attaches a state machine image. Under the `delete` policy it replaces all earlier records;
+    /// under `keep` it is only hashed.
     #[doc(hidden)]
     #[must_use]
     pub fn saving(mut self, save: Arc<StateSave>) -> Self {
@@ -156,7 +157,7 @@ impl SnapshotPlan {
         self
     }
 
-    /// Says whether the log has outgrown its snapshots.
+    /// Sets whether snapshotting has fallen behind the log.
     #[doc(hidden)]
     #[must_use]
     pub fn late(mut self, is_late: bool) -> Self {
@@ -164,14 +165,15 @@ impl SnapshotPlan {
         self
     }
 
-    /// Whether it has much to do and must catch up, so that it should get a fair share of the CPUs.
+    /// Returns whether the snapshot job is overdue and expensive (it compacts or saves a state
+    /// machine). Such a job needs a fair share of CPU time.
     #[doc(hidden)]
     #[must_use]
     pub fn is_late(&self) -> bool {
         self.is_late && (self.policy.cleanup == Cleanup::Compact || self.save.is_some())
     }
 
-    /// Makes this mistake.
+    /// Injects a deliberate bug for mutation testing.
     #[cfg(feature = "mutants")]
     pub fn make_mistake(&mut self, mutant: SnapshotMutant) {
         self.mutant = Some(mutant);
@@ -188,7 +190,7 @@ impl SnapshotPlan {
         false
     }
 
-    /// About how many bytes [`Self::run`] passes to its [`Pace`].
+    /// Estimates the total bytes that [`Self::run`] reports to its [`Pace`].
     #[must_use]
     pub fn work_bytes(&self) -> u64 {
         let state = self.previous.as_ref().map_or(0, |previous| previous.bytes);
@@ -200,7 +202,7 @@ impl SnapshotPlan {
         }
     }
 
-    /// Snapshots like this one keep up with the log if they pass so many bytes for each new one.
+    /// Returns how many bytes snapshotting must process per appended byte to keep up with the log.
     #[doc(hidden)]
     #[must_use]
     pub fn work_per_appended(&self) -> u64 {
@@ -210,13 +212,13 @@ impl SnapshotPlan {
         }
     }
 
-    /// When the snapshot is made, in ms since 1970.
+    /// Returns the snapshot's creation time in Unix milliseconds.
     #[must_use]
     pub fn made_ms(&self) -> i64 {
         self.now_ms
     }
 
-    /// Where the snapshot before ends, and with it the log that is read.
+    /// Returns the offset at which reading starts: the previous snapshot's end, or the log start.
     fn start(&self) -> Offset {
         let previous = self.previous.as_ref().map(|previous| previous.id.offset);
         previous.unwrap_or_else(|| self.index.log_start())
@@ -228,10 +230,10 @@ impl SnapshotPlan {
             .map_or(Offset(0), |previous| previous.tombstones_from)
     }
 
-    /// Makes the snapshot, durably. `None` if it would cover nothing new.
+    /// Builds a durable snapshot. Returns `None` if it would cover nothing new.
     ///
     /// # Errors
-    /// See [`SnapshotError`]. Nothing stays of a snapshot that was begun.
+    /// See [`SnapshotError`]. The partial file is removed.
     pub fn run<D: Disk>(
         &self,
         disk: &D,
@@ -263,7 +265,7 @@ impl SnapshotPlan {
             return Ok(None);
         }
         let path = path_of(self.index.dir(), summary.end);
-        // Nodes that load this snapshot rely on its bytes.
+        // Never overwrite an existing snapshot, because peers may be downloading it.
         if !rewrites
             && found(disk.file_bytes(&path))
                 .during(Operation::Read, &path)?
@@ -357,10 +359,10 @@ impl SnapshotPlan {
     }
 }
 
-/// What the snapshot in `dir` says of idempotent producers. Kafka's says nothing.
+/// Reads the derived state from a snapshot's header. Kafka's snapshots yield an empty state.
 ///
 /// # Errors
-/// What the file system says.
+/// Fails if the header cannot be read.
 pub fn snapshot_producers<D: Disk>(
     disk: &D,
     dir: &Path,

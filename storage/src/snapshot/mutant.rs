@@ -1,18 +1,17 @@
-//! Mistakes that a snapshot can be made with, so that the simulator can show that it finds them.
-//!
-//! There only with the feature `mutants`, which no package but the simulator asks for.
+//! Deliberate bugs that verify the simulator's checks. Only the simulator enables the `mutants`
+//! feature.
 #![cfg_attr(not(feature = "mutants"), allow(dead_code))]
 
-/// A mistake.
+/// A deliberate bug in snapshot creation, for mutation testing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotMutant {
-    /// The file gets its name before its bytes are durable.
+    /// The file is renamed into place without being flushed.
     NotFlushed,
-    /// A record behind the end of the snapshot replaces an older one before it.
+    /// A record past the snapshot's end supersedes a record in the snapshot.
     HiddenByLater,
-    /// Records that delete a key are left out at once.
+    /// Tombstones are dropped immediately.
     DeletionsForgotten,
-    /// The snapshot does not say what is known of producers.
+    /// The snapshot omits producer state.
     ProducersForgotten,
     /// The newest snapshot is written again, with other bytes.
     Rewritten,

@@ -1,5 +1,4 @@
-//! Reads snapshots: records for consumers, and bytes as they stand in the file for replicas that
-//! load it. Both are checked on their way out.
+//! Validated snapshot reads: batches for consumers, and raw bytes for replicas.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_full};
 use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
@@ -20,7 +19,7 @@ pub struct SnapshotRead {
     parts: Parts,
     mode: OpenMode,
     reader: Reader,
-    /// The batches at these positions are checked before a byte of them is given out.
+    /// The file range whose batches are validated before any data is returned.
     checked: Range<u64>,
     wanted: Wanted,
     bytes_max: usize,
@@ -35,8 +34,8 @@ enum Wanted {
 }
 
 impl SnapshotRead {
-    /// Batches that hold offsets from `from` to `below`, about `bytes_max` bytes of them but at
-    /// least one. If there is none, the read gives nothing.
+    /// Plans a read of the batches that overlap `from..below`. It returns at most `bytes_max`
+    /// bytes, unless the first batch alone is larger.
     #[must_use]
     pub fn records(
         dir: &Path,
@@ -60,7 +59,7 @@ impl SnapshotRead {
         }
     }
 
-    /// Bytes of the file from `position` on.
+    /// Plans a read of raw file bytes starting at `position`.
     #[must_use]
     pub fn part(dir: &Path, snapshot: &SnapshotInfo, position: u64, bytes_max: usize) -> Self {
         let left = snapshot.bytes.saturating_sub(position);
@@ -77,8 +76,8 @@ impl SnapshotRead {
         }
     }
 
-    /// The same for the bytes after the header, which has the users and rules. `position` counts
-    /// from there.
+    /// Plans a raw read that excludes the header, which contains users and ACL rules. `position` is
+    /// relative to the header's end.
     #[doc(hidden)]
     #[must_use]
     pub fn part_of_records(
@@ -92,7 +91,7 @@ impl SnapshotRead {
         Self::part(dir, snapshot, snapshot.data.0 + position, bytes_max)
     }
 
-    /// Only checks the bytes in `range`, as they are on the disk. The read gives nothing.
+    /// Plans a read that validates `range` with direct I/O and returns no data.
     #[doc(hidden)]
     #[must_use]
     pub fn check(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
@@ -115,10 +114,10 @@ impl SnapshotRead {
         self.reader
     }
 
-    /// Carries the read out. Blocks.
+    /// Runs the read, blocking the calling thread.
     ///
     /// # Errors
-    /// `Gone` if the snapshot was removed, else what is wrong with it or the disk.
+    /// Returns `Gone` if the snapshot was removed, or an error for corruption or failed I/O.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
         let (offset, window) = match &self.wanted {
             Wanted::Records(offsets) => (offsets.start, self.bytes_max + 16 * 1024),

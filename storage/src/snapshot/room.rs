@@ -1,8 +1,8 @@
-//! Room that is kept for the next snapshot. A log becomes shorter only after a snapshot, so a disk
-//! without room for one would stay full for good.
+//! Reserves disk space for the next snapshot. The log shrinks only after a snapshot, so a disk with
+//! no space for one would stay full forever.
 //!
-//! The room is an empty file with allocated blocks. The next snapshot that is made or loaded takes
-//! this file and is written into it. A start removes the file, like every other `.tmp` file.
+//! The reservation is an empty file with allocated blocks, which the next snapshot or download
+//! takes over. Startup removes it like other `.tmp` files.
 
 use crate::disk::replace::is_no_room;
 use crate::disk::reserve::{self, SNAPSHOT_ROOM_NAME as ROOM_NAME};
@@ -12,11 +12,11 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-/// Keeps as many of the `wanted` bytes as there is room for, and returns how many. Without room for
-/// the least of them it keeps the `held` bytes. For 0 bytes the file is removed.
+/// Reserves a size in the range `wanted` for the next snapshot and returns it. If the minimum does
+/// not fit, the `held` bytes are kept. A maximum of 0 removes the reservation.
 ///
 /// # Errors
-/// What the file system says, unless it has no room.
+/// Returns any I/O error other than a full disk.
 #[doc(hidden)]
 pub fn keep_snapshot_room<D: Disk>(
     disk: &D,
@@ -53,8 +53,8 @@ pub fn keep_snapshot_room<D: Disk>(
     Ok(0)
 }
 
-/// Creates the file `part` for a snapshot, with the room that was kept. Whoever has written it sets
-/// its length, which frees the rest of the room.
+/// Creates the snapshot file `part` from the reserved space. The caller must set its final length
+/// to free the remainder.
 pub(crate) fn create_in_room<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
     let _alone = reserve::lock(part.parent().unwrap_or(part));
     match found(disk.rename(&part.with_file_name(ROOM_NAME), part))? {

@@ -13,7 +13,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The parts of one snapshot. They are numbered from 0, the header.
+/// The division of a snapshot file into separately checksummed regions: the header (number 0), one
+/// region per index entry, and the footer.
 #[derive(Clone, Debug)]
 pub(crate) struct Parts {
     index: Arc<Vec<(Offset, u64)>>,
@@ -34,7 +35,8 @@ impl Parts {
         }
     }
 
-    /// The position of a part. Behind the last part it is the size of the file.
+    /// Returns the file position of checksummed region number `part`, or the file size if there is
+    /// no such region.
     fn start(&self, part: usize) -> u64 {
         match part.checked_sub(1) {
             None => 0,
@@ -44,23 +46,24 @@ impl Parts {
         }
     }
 
-    /// The number of parts that begin before `position`.
+    /// Returns the number of checksummed regions that begin before `position`.
     fn count_before(&self, position: u64) -> usize {
         let entries = self.index.partition_point(|(_, at)| *at < position);
         usize::from(position > 0) + entries + usize::from(position > self.footer_at)
     }
 
-    /// The bytes of the parts that begin in `range`.
+    /// Returns the byte range covered by the checksummed regions that begin within `range`.
     pub(crate) fn beginning_in(&self, range: Range<u64>) -> Range<u64> {
         self.start(self.count_before(range.start))..self.start(self.count_before(range.end))
     }
 
-    /// The position of the part that holds the byte at `position`.
+    /// Returns the start of the checksummed region that contains the byte at `position`.
     pub(crate) fn start_of(&self, position: u64) -> u64 {
         self.start(self.count_before(position.saturating_add(1)) - 1)
     }
 
-    /// The offsets that the batches of a part may have. `None`: it holds no records.
+    /// Returns the range of offsets allowed in checksummed region number `part`, or `None` for the
+    /// header and footer.
     fn offsets(&self, part: usize) -> Option<Range<Offset>> {
         let (first, _) = self.index.get(part.checked_sub(1)?)?;
         Some(*first..self.index.get(part).map_or(self.end, |(next, _)| *next))
@@ -71,16 +74,16 @@ impl Parts {
 pub(crate) struct SnapshotScanner<'a, F> {
     scanner: Scanner<&'a F>,
     parts: Parts,
-    /// The first part that is not checked yet.
+    /// The number of the next checksummed region of the file to validate.
     part: usize,
     limit: u64,
 }
 
 impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
-    /// A scanner of the whole parts in `range`, for a reader who wants about `bytes` of them.
+    /// Creates a scanner over the byte range `range` of a snapshot, with a buffer of about `bytes`.
     ///
     /// # Errors
-    /// `InvalidData` if the file has another size than the snapshot.
+    /// Returns `InvalidData` if the file size differs from the snapshot's.
     pub(crate) fn new(
         file: &'a F,
         parts: Parts,
@@ -100,18 +103,18 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
         })
     }
 
-    /// A scanner of all batches with records.
+    /// Creates a scanner over the batches between header and footer.
     pub(crate) fn of_records(file: &'a F, snapshot: &SnapshotInfo) -> io::Result<Self> {
         let (start, end) = snapshot.data;
         Self::new(file, Parts::of(snapshot), start..end, usize::MAX)
     }
 
-    /// Where the next batch begins, or the one that is faulty.
+    /// Returns the position of the next batch, or of the invalid batch after an error.
     pub(crate) fn position(&self) -> u64 {
         self.scanner.position()
     }
 
-    /// The next batch; `None` at the end of the range.
+    /// Returns the next batch; `None` at the end of the range.
     pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
         let position = self.position();
         if position < self.limit && position == self.parts.start(self.part) {
@@ -123,7 +126,7 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
         self.scanner.next()
     }
 
-    /// Reads the headers of the next part.
+    /// Validates the batch offsets and epochs in the next checksummed region of the file.
     fn check_places(&mut self) -> Result<(), ScanError> {
         let end = self.parts.start(self.part + 1);
         self.scanner.read_ahead_to(end)?;

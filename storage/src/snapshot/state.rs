@@ -16,7 +16,7 @@ const PIECE_BYTES: usize = 1024 * 1024;
 
 type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
-/// A view of a state that waits to be written.
+/// A point-in-time view of a state machine, waiting to be serialized.
 #[doc(hidden)]
 pub struct StateSave {
     pub state: SavedState,
@@ -39,18 +39,19 @@ impl StateSave {
         }
     }
 
-    /// The hashes of its bytes, once all are written.
+    /// Returns the hashes of the serialized state, once serialization has finished.
     pub fn digest(&self) -> Option<StateDigest> {
         self.digest.get().copied()
     }
 
-    /// Has the state write itself, and passes each piece to `store`.
+    /// Serializes the state and passes each chunk to `store`.
     ///
     /// # Errors
-    /// The outer one is that of `store`, even if the state has ignored it.
+    /// The outer error comes from `store`, even if the state machine ignored it. The inner one
+    /// comes from the state machine.
     ///
     /// # Panics
-    /// At a second call.
+    /// Panics if called twice.
     pub fn run<E>(&self, store: impl FnMut(&[u8]) -> Result<(), E>) -> Result<io::Result<()>, E> {
         let save = self
             .save
@@ -109,21 +110,21 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for Pieces<F, E> {
 /// Reads a snapshot for a state machine: first the bytes of its state, then the batches.
 #[doc(hidden)]
 pub struct StateReader<'a> {
-    /// Puts the next batch into the buffer, or nothing at the end.
+    /// A callback that reads the next batch into the buffer, leaving it empty at the end.
     scan: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
     /// The hashes of the state.
     pub digest: StateDigest,
     piece: io::Cursor<Vec<u8>>,
     batch: Vec<u8>,
-    /// `batch` follows the state, and was not handed out yet.
+    /// Whether `batch` holds a log batch that has been read but not yet returned to the caller.
     is_ahead: bool,
 }
 
 impl StateReader<'_> {
-    /// The next batch after the state.
+    /// Returns the next batch that follows the serialized state machine, or `None` at the end.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the snapshot cannot be read.
     pub fn next_batch(&mut self) -> io::Result<Option<&[u8]>> {
         while self.next_piece()? {}
         Ok(
@@ -155,10 +156,11 @@ impl Read for StateReader<'_> {
     }
 }
 
-/// Checks the whole snapshot, and then has `load` read it. So damage never reaches a state.
+/// Validates the whole snapshot, then calls `load`, so that corrupt data never reaches a state
+/// machine.
 ///
 /// # Errors
-/// If the check fails. `load` was not called then.
+/// Fails without calling `load` if validation fails.
 #[doc(hidden)]
 pub fn read_state<D: Disk, T>(
     disk: &D,

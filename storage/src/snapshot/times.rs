@@ -25,48 +25,49 @@ use std::ops::Range;
 
 /// Bytes that are read at once.
 const READ_BYTES: usize = 240 * 1024;
-/// A larger `.timeindex` is not read.
+/// The maximum size of a `.timeindex` file that a search loads.
 const INDEX_BYTES_MAX: usize = 64 << 20;
 
-/// Offsets, ascending, and the largest timestamp of the part before each.
+/// The time index of a segment or snapshot, sorted by offset. Each entry holds an offset and the
+/// largest timestamp of the records before it.
 type Bounds = Vec<(Offset, i64)>;
 
 /// The record that a search looks for. Control records never match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeQuery {
-    /// The first one with this timestamp or a later one, in ms.
+    /// The first record at or after this timestamp, in milliseconds.
     AtOrAfter(i64),
-    /// The first one with the largest timestamp.
+    /// The first record with the largest timestamp.
     Latest,
 }
 
-/// The result of a search.
+/// The record found by a timestamp search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimedRecord {
-    /// Its offset.
+    /// The record's offset.
     pub offset: Offset,
-    /// Its timestamp, in ms.
+    /// The record's timestamp, in ms.
     pub timestamp: i64,
-    /// The epoch of its batch.
+    /// The leader epoch of the record's batch.
     pub epoch: Epoch,
 }
 
-/// The findings of earlier searches, by the base offsets of segments. They cover only committed
-/// records, so no truncation outdates them.
+/// A per-segment cache for timestamp searches. It covers only committed records, so truncation
+/// never invalidates it.
 #[derive(Debug, Default)]
 pub struct TimeIndex {
     /// The largest timestamp of each segment with a sound `.timeindex`.
     largest: BTreeMap<Offset, i64>,
-    /// The bounds of the other segments, as far as they were read.
+    /// In-memory time indexes for segments without a usable `.timeindex`, built by scanning them.
     scanned: BTreeMap<Offset, Bounds>,
 }
 
-/// One search.
+/// A search for a record by timestamp.
 #[derive(Debug)]
 pub struct TimeSearch {
     /// The record to find.
     pub query: TimeQuery,
-    /// The log.
+    /// The index of the log to search.
     pub index: SegmentIndex,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotInfo>,
@@ -76,7 +77,7 @@ pub struct TimeSearch {
     pub unflushed: Vec<Bytes>,
 }
 
-/// The best record so far.
+/// The best match that a timestamp search has found so far.
 struct Best {
     query: TimeQuery,
     record: Option<TimedRecord>,
@@ -96,7 +97,7 @@ impl Best {
         }
     }
 
-    /// Looks at whole batches, and returns their end.
+    /// Updates the best match from the batches in `bytes` and returns their end offset.
     fn see(&mut self, bytes: &[u8]) -> Option<Offset> {
         let mut decompressor = std::mem::take(&mut self.decompressor);
         let mut end = None;
@@ -127,10 +128,10 @@ impl Best {
 }
 
 impl TimeSearch {
-    /// Carries the search out. `None`: no record matches.
+    /// Runs the search. Returns `None` if no record matches.
     ///
     /// # Errors
-    /// Those of the reads.
+    /// Fails if the log or snapshot cannot be read.
     pub fn run<D: Disk>(
         &self,
         disk: &D,
@@ -168,7 +169,7 @@ impl TimeSearch {
         Ok(best.record)
     }
 
-    /// An early match lets the search skip the rest.
+    /// Orders ranges so that the likeliest match comes first, which lets the search skip the rest.
     fn likeliest_first<T>(&self, mut ascending: Vec<T>) -> Vec<T> {
         if self.query == TimeQuery::Latest {
             ascending.reverse();
@@ -176,7 +177,8 @@ impl TimeSearch {
         ascending
     }
 
-    /// The readable offsets of each part, and whether it is a segment with a finished index.
+    /// Returns the readable offset ranges of the snapshot and of each segment. Each range has a
+    /// flag that is set if a complete `.timeindex` file should exist for it.
     fn parts(&self) -> Vec<(Range<Offset>, bool)> {
         let end = self.readable.end.min(self.index.flushed_end());
         let start = self.segments_start();
@@ -198,7 +200,8 @@ impl TimeSearch {
         parts
     }
 
-    /// The snapshot counts before this offset, because segments still have the replaced records.
+    /// Returns the offset from which segments are searched. Below it the snapshot is used, because
+    /// segments may still hold superseded records.
     fn segments_start(&self) -> Offset {
         let readable = self
             .snapshot
@@ -245,7 +248,8 @@ impl TimeSearch {
         Ok(bounds.clone())
     }
 
-    /// The bounds in a `.timeindex` and the largest one, if its batch has that timestamp.
+    /// Loads a segment's `.timeindex` and largest timestamp. Returns `None` if they disagree with
+    /// the segment.
     fn stored_bounds<D: Disk>(&self, disk: &D, part: &Range<Offset>) -> Option<(Bounds, i64)> {
         let path = segment_path(self.index.dir(), part.start, SegmentFile::TimeIndex);
         let content = read_file(disk, &path, INDEX_BYTES_MAX).ok()?;
@@ -261,7 +265,7 @@ impl TimeSearch {
         is_sound.then_some((bounds, largest))
     }
 
-    /// The first batches of `span`.
+    /// Reads about `bytes` of batches from the start of the offset range `span`.
     fn read<D: Disk>(
         &self,
         disk: &D,

@@ -1,4 +1,4 @@
-//! Writes a snapshot file. It has another name until all of it is durable.
+//! Writes a snapshot under a temporary name and renames it once durable.
 
 use crate::disk::{Disk, DiskFile, found, write_all};
 use crate::error::{Context, Operation, StorageError};
@@ -16,17 +16,19 @@ use std::path::{Path, PathBuf};
 /// Bytes that are written at once.
 const WRITE_BYTES: usize = 1024 * 1024;
 
-/// Bytes after which what was written is flushed. One large flush in the end would hold up the
-/// flushes of the log.
+/// The number of bytes written between flushes. One large final flush would stall the log's
+/// flushes.
 const FLUSH_BYTES: u64 = 8 * 1024 * 1024;
 
-/// Entries of the index, at most. Above it, every other one is left out.
+/// The maximum number of entries in a snapshot's offset index. When it is exceeded, every second
+/// entry is dropped.
 const ENTRIES_MAX: usize = 128 * 1024;
 
-/// Bytes between two entries in a small snapshot.
+/// The initial distance in bytes between entries of a snapshot's offset index. It doubles whenever
+/// the index exceeds [`ENTRIES_MAX`] entries.
 const ENTRY_INTERVAL_BYTES: u64 = 16 * 1024;
 
-/// A batch that the index names, and what is known of the batches before it.
+/// An index entry, with the largest timestamp and running checksum of the preceding batches.
 struct Entry {
     offset: Offset,
     position: u64,
@@ -45,26 +47,26 @@ pub(crate) struct SnapshotWriter<'a, D: Disk> {
     header: SnapshotHeader,
     header_bytes: u64,
     buffer: Vec<u8>,
-    /// Bytes of the file that are written, and that are flushed.
+    /// The number of bytes written to the file.
     written: u64,
     flushed: u64,
     index: Vec<Entry>,
     max_timestamp: i64,
-    /// Of the offsets and epochs of all batches that were added.
+    /// The running checksum of batch offsets and epochs.
     sum: u32,
     entry_interval: u64,
     next_entry: u64,
-    /// Where the footer is to stand.
+    /// The base offset for the footer batch.
     end: Offset,
     last: Option<Offset>,
     is_unflushed: bool,
 }
 
 impl<'a, D: Disk> SnapshotWriter<'a, D> {
-    /// Begins the snapshot that `header` names.
+    /// Creates the temporary file for the snapshot that `header` describes.
     ///
     /// # Panics
-    /// If the header does not say what the snapshot covers.
+    /// Panics if `header.place` is `None`.
     pub(crate) fn create(
         disk: &'a D,
         dir: &'a Path,
@@ -101,12 +103,13 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         })
     }
 
-    /// The mistake [`SnapshotMutant::NotFlushed`](super::mutant::SnapshotMutant).
+    /// Skips the final flush, to inject
+    /// [`SnapshotMutant::NotFlushed`](super::mutant::SnapshotMutant).
     pub(crate) fn leave_unflushed(&mut self) {
         self.is_unflushed = true;
     }
 
-    /// The usual name of the snapshot `id` in `dir`.
+    /// Returns the standard path for the snapshot `id` in the log directory `dir`.
     pub(crate) fn usual_path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
         dir.join(snapshot_name(id.offset, id.epoch))
     }
@@ -118,7 +121,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     /// Adds a batch of the log.
     ///
     /// # Panics
-    /// If it does not follow the one before, or is not covered by the snapshot.
+    /// Panics if it does not follow the one before, or is not covered by the snapshot.
     pub(crate) fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
         assert!(
@@ -133,7 +136,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         self.push(&header, batch, true)
     }
 
-    /// Adds a batch for the state machine.
+    /// Adds a batch that only the state machine reads, such as a chunk of its serialized state.
     pub(crate) fn add_for_state(&mut self, batch: StateBatch<'_>) -> Result<(), StorageError> {
         let batch = batch.encode();
         let header = BatchHeader::parse(&batch).expect("a whole batch");
@@ -141,7 +144,8 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         self.push(&header, &batch, self.last.is_none())
     }
 
-    /// Adds a batch of another snapshot or log. The control records of that log are left out.
+    /// Adds a batch from another snapshot or log. Control batches are skipped, unless they are a
+    /// [`StateBatch`].
     pub(crate) fn copy(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), StorageError> {
         match header.is_control() {
             true => StateBatch::decode(batch).map_or(Ok(()), |batch| self.add_for_state(batch)),
@@ -194,7 +198,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         Ok(())
     }
 
-    /// Says what the snapshot covers after all, once everything was added.
+    /// Rewrites the header with the final end offset and state, after all batches have been added.
     pub(crate) fn settle(
         &mut self,
         id: OffsetAndEpoch,
@@ -214,7 +218,8 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         write_all(&self.file, &first, 0).during(Operation::Write, &self.part)
     }
 
-    /// Corrects the offsets of tombstones in the header, once everything was added.
+    /// Rewrites the header's tombstone offsets after all batches have been added. `first` is the
+    /// first tombstone that can expire, and no tombstone from `kept_from` on was removed.
     pub(crate) fn set_tombstones(
         &mut self,
         first: Offset,
@@ -245,7 +250,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         }
     }
 
-    /// Ends the file, makes it durable and gives it its name.
+    /// Writes the footer, flushes the file and renames it into place.
     pub(crate) fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
         self.end_file().inspect_err(|_| self.give_up())
     }
@@ -277,17 +282,17 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         ))
     }
 
-    /// Removes what was written.
+    /// Deletes the partial snapshot.
     pub(crate) fn give_up(&self) {
         // What stays is removed by the next start.
         let _ = self.disk.remove(&self.part);
     }
 }
 
-/// Removes the snapshots that end before `oldest`, but for the one that a quorum is formatted with.
+/// Removes the snapshots that end before `oldest`, except the bootstrap snapshot.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 pub fn remove_older_snapshots<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -307,7 +312,7 @@ pub fn remove_older_snapshots<D: Disk>(
 /// Removes the snapshot at `path`, durably.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 #[doc(hidden)]
 pub fn remove_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<(), StorageError> {
     found(disk.remove(path)).during(Operation::Remove, path)?;

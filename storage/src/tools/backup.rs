@@ -19,7 +19,7 @@ use quorate_format::{
 use quorate_raft::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use std::path::{Path, PathBuf};
 
-/// Called with the bytes that were read since the last call.
+/// A progress callback that receives the number of bytes read since the previous call.
 type Progress<'a> = &'a mut dyn FnMut(u64);
 
 /// Why a backup cannot be written or used.
@@ -28,7 +28,7 @@ pub enum BackupError {
     /// The disk failed, or is full.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Not all of the file is what was written.
+    /// The backup file is corrupt or incomplete.
     #[error(
         "{} is no whole snapshot: expected {expected} at byte {position}, found {found}. Use \
          another backup",
@@ -37,14 +37,14 @@ pub enum BackupError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte position of the corruption.
         position: u64,
-        /// What should stand there.
+        /// A description of the expected content.
         expected: String,
-        /// What stands there.
+        /// A description of the actual content.
         found: String,
     },
-    /// Kafka's snapshots do not have the offsets of the log.
+    /// The file is a Kafka-style snapshot, whose records have lost their log offsets.
     #[error(
         "{} was written by Kafka or by `quorate checkpoint`: its records do not have the offsets \
          of the log. A quorum can begin with a file of `quorate snapshot save`",
@@ -56,7 +56,7 @@ pub enum BackupError {
     },
 }
 
-/// `path`: the file that the error is about.
+/// Returns a function that converts a recovery error about `path` into a `BackupError`.
 pub(super) fn explain(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError {
     let path = path.to_path_buf();
     move |error| match error {
@@ -81,14 +81,14 @@ pub(super) fn explain(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError 
     }
 }
 
-/// A backup that is being written. Nothing has its name until it is finished.
+/// A backup being written. The file has a temporary name until it is finished.
 pub struct Backup<'a, D: Disk = FileDisk> {
     writer: SnapshotWriter<'a, D>,
     path: &'a Path,
     made_ms: i64,
     /// Epoch and timestamp of the last batch.
     last: (Epoch, i64),
-    /// A backup knows no producers.
+    /// The derived state to store, which excludes producers.
     state: DerivedState,
 }
 
@@ -99,11 +99,11 @@ impl<D: Disk> std::fmt::Debug for Backup<'_, D> {
 }
 
 impl<'a> Backup<'a> {
-    /// Begins the file `path` for readers from `start` on. `voters`: those of the quorum, and how
-    /// much of its log it keeps.
+    /// Creates a backup at `path` that is readable from offset `start`. `voters` holds the voter
+    /// set and cleanup policy.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     #[doc(hidden)]
     pub fn begin(
         path: &'a Path,
@@ -122,10 +122,11 @@ impl<'a> Backup<'a> {
 }
 
 impl<'a, D: Disk> Backup<'a, D> {
-    /// Begins a file with a whole derived state, and the state whose pieces are added first.
+    /// Creates a backup that stores the given [`DerivedState`]. If it also holds a serialized state
+    /// machine, the caller must add those chunks before any other batch.
     ///
     /// # Errors
-    /// If the file cannot be made.
+    /// Fails if the file cannot be created.
     #[doc(hidden)]
     pub fn begin_with(
         disk: &'a D,
@@ -158,12 +159,13 @@ impl<'a, D: Disk> Backup<'a, D> {
         })
     }
 
-    /// Adds the next batch of the log. Control records are left out: they are the log's own.
+    /// Adds the next batch, skipping the log's control batches.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
+    ///
     /// # Panics
-    /// If it is not one whole batch, or does not follow the one before.
+    /// Panics if the batch is malformed or out of order.
     pub fn add(&mut self, batch: &[u8]) -> Result<(), StorageError> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
         self.last = (header.epoch.max(self.last.0), header.max_timestamp);
@@ -173,16 +175,17 @@ impl<'a, D: Disk> Backup<'a, D> {
         self.writer.copy(&header, batch)
     }
 
-    /// Says an epoch that the quorum has reached. Its batches may all be control records.
+    /// Sets the backup's epoch to one that the quorum has reached. This can be higher than the
+    /// epoch of any data batch.
     #[doc(hidden)]
     pub fn know_epoch(&mut self, epoch: Epoch) {
         self.last.0 = epoch;
     }
 
-    /// Ends the file. `end`: all records before it were added.
+    /// Completes the backup, which covers all records before `end`.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     pub fn finish(mut self, end: Offset) -> Result<SnapshotInfo, StorageError> {
         let (epoch, last_timestamp) = self.last;
         let id = OffsetAndEpoch { offset: end, epoch };
@@ -192,7 +195,7 @@ impl<'a, D: Disk> Backup<'a, D> {
         self.writer.finish()
     }
 
-    /// Removes what was written.
+    /// Deletes the partial backup.
     pub fn give_up(self) {
         self.writer.give_up();
     }
@@ -203,21 +206,21 @@ fn parent(path: &Path) -> &Path {
     parent.unwrap_or(Path::new("."))
 }
 
-/// What a snapshot file holds.
+/// The metadata and record counts of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotContents {
-    /// What the file says of itself.
+    /// The snapshot's metadata.
     pub info: SnapshotInfo,
-    /// Batches of records.
+    /// The number of data batches.
     pub batches: u64,
-    /// Records in them.
+    /// The number of data records.
     pub records: u64,
 }
 
-/// Reads a snapshot file, ours or Kafka's, from its first to its last byte.
+/// Validates an entire Quorate or Kafka snapshot and counts its contents.
 ///
 /// # Errors
-/// If it is not whole.
+/// Fails if the file is unreadable, corrupt or incomplete.
 pub fn inspect_snapshot(
     path: &Path,
     progress: Progress<'_>,
@@ -240,17 +243,18 @@ pub fn inspect_snapshot(
     })
 }
 
-/// The derived state in a snapshot file that ends at `end`. Kafka's files have none.
+/// Returns the derived state in a snapshot file that ends at `end`. Kafka's files have none.
 ///
 /// # Errors
-/// If its first batch cannot be read.
+/// Fails if its first batch cannot be read.
 #[doc(hidden)]
 pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
     Ok(state_in(&header, end))
 }
 
-/// The derived state in the header of a snapshot that ends at `end`. Kafka's files have none.
+/// Returns the derived state in the header of a snapshot that ends at `end`. Kafka's files have
+/// none.
 pub(super) fn state_in(header: &SnapshotHeader, end: Offset) -> Option<DerivedState> {
     DerivedState::restore(ProducerLimits::default(), end, header.producers.as_ref()?)
 }
@@ -258,8 +262,8 @@ pub(super) fn state_in(header: &SnapshotHeader, end: Offset) -> Option<DerivedSt
 /// The voters that a new quorum begins with.
 #[derive(Clone, Debug)]
 pub enum NewVoters<'a> {
-    /// They stand in the log.
+    /// A dynamic voter set, stored in the log.
     Logged(LoggedVoters),
-    /// They stand in the configuration.
+    /// A static voter list from the configuration.
     Configured(&'a [NodeId]),
 }

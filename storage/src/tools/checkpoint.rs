@@ -1,8 +1,7 @@
-//! Writes a snapshot file as Kafka has them (KIP-630, `<end>-<epoch>.checkpoint`): a header, all
-//! records up to an offset, a footer. Who reads it has what the log said up to there.
+//! Exports records as a Kafka snapshot (KIP-630, `<end>-<epoch>.checkpoint`).
 //!
-//! It asks nobody what is committed: its caller hands it committed batches, in order. Offsets in it
-//! count from 0, and every batch is of the epoch of the last.
+//! The caller supplies committed batches in order. Their offsets are renumbered from 0, and all
+//! receive the last batch's epoch.
 
 use crate::disk::Disk;
 use crate::disk::file_disk::{FILE_MODE, FileDisk};
@@ -17,25 +16,25 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// A snapshot file that is being written. Unless it is finished, nothing of it stays.
+/// A writer of Kafka-format snapshots. Dropping it unfinished deletes the file.
 #[derive(Debug)]
 pub struct CheckpointWriter {
     path: PathBuf,
-    /// Where it is until it is finished.
+    /// The file's path until it is finished.
     temporary: PathBuf,
     out: BufWriter<File>,
     epoch: Epoch,
     last_timestamp: i64,
-    /// Offset in the file of what comes next.
+    /// The base offset for the next batch.
     next: Offset,
 }
 
 impl CheckpointWriter {
-    /// Begins the snapshot of the log up to `end` (exclusive) in `dir`. `epoch` and
-    /// `last_timestamp`, in ms, are those of the last batch before it.
+    /// Starts a snapshot in `dir` that covers the log below offset `end`. `epoch` and
+    /// `last_timestamp` (in milliseconds) describe the last covered batch.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     pub fn create(dir: &Path, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<Self> {
         let name = snapshot_name(end, epoch);
         let temporary = dir.join(format!("{name}{TEMPORARY_SUFFIX}"));
@@ -53,12 +52,13 @@ impl CheckpointWriter {
         Ok(writer)
     }
 
-    /// Adds a whole batch of the log. One of control records is left out: they are the log's own.
+    /// Adds a log batch, skipping control batches.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
+    ///
     /// # Panics
-    /// If it is not one whole batch.
+    /// Panics unless `batch` is exactly one batch.
     pub fn add(&mut self, batch: &[u8]) -> io::Result<()> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
         assert_eq!(header.size, batch.len(), "size of the batch");
@@ -68,10 +68,10 @@ impl CheckpointWriter {
         }
     }
 
-    /// Adds the voters, which the records before did not name.
+    /// Adds a control batch with the voter set.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     pub fn add_voters(&mut self, voters: &LoggedVoters) -> io::Result<()> {
         let at = (self.next, self.epoch);
         self.write(&mut voters_batch(
@@ -90,11 +90,10 @@ impl CheckpointWriter {
         self.out.write_all(batch)
     }
 
-    /// Says what the snapshot covers after all, once everything was added. The arguments are those
-    /// of [`Self::create`].
+    /// Replaces the values passed to [`Self::create`], after all batches have been added.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     #[doc(hidden)]
     pub fn settle(&mut self, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<()> {
         self.out.flush()?;
@@ -116,10 +115,10 @@ impl CheckpointWriter {
         Ok(())
     }
 
-    /// Ends the file, makes it durable and gives it its name. Returns its path.
+    /// Writes the footer, flushes and renames the file, and returns its path.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     pub fn finish(mut self) -> io::Result<PathBuf> {
         self.write(&mut snapshot_footer_batch(self.last_timestamp))?;
         self.out.flush()?;
@@ -132,7 +131,7 @@ impl CheckpointWriter {
 
 impl Drop for CheckpointWriter {
     fn drop(&mut self) {
-        // A finished one has another name, and what else may be left has one that says so.
+        // This is a no-op after `finish`. If it fails, only a `.tmp` file remains.
         let _ = FileDisk.remove(&self.temporary);
     }
 }

@@ -14,23 +14,23 @@ use serde::{Serialize, Serializer};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What of each batch is listed.
+/// The level of detail in a log dump.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Listed {
-    /// Its header.
+    /// Batch headers only.
     Headers,
-    /// Its records as well.
+    /// Batch headers and records.
     Records,
-    /// Its records, their values as Kafka's cluster metadata where they are that.
+    /// Headers and records, with values decoded as Kafka cluster metadata where possible.
     ClusterMetadata,
 }
 
-/// One batch. Serializes to one JSON object.
+/// The description of one batch in a log dump. It serializes to a JSON object.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BatchDump {
     /// Name of the file.
     pub segment: String,
-    /// Byte of the file where it begins.
+    /// The batch's byte position in the file.
     pub position: u64,
     /// Size in bytes.
     pub size: usize,
@@ -40,48 +40,48 @@ pub struct BatchDump {
     pub last_offset: i64,
     /// Leader epoch.
     pub epoch: i32,
-    /// How many records.
+    /// The number of records in the batch.
     pub count: i32,
-    /// CRC-32C, as stored; it was checked.
+    /// The CRC-32C from the batch header, which has been verified.
     pub crc: u32,
     /// How the records are compressed.
     #[serde(serialize_with = "as_text")]
     pub codec: Codec,
     /// Largest timestamp in ms.
     pub max_timestamp: i64,
-    /// Of an idempotent producer, else -1.
+    /// The producer ID, or -1 if the producer is not idempotent.
     pub producer_id: i64,
-    /// Of an idempotent producer, else -1.
+    /// The producer epoch, or -1 if the producer is not idempotent.
     pub producer_epoch: i16,
-    /// Of an idempotent producer, else -1.
+    /// The first sequence number, or -1 if the producer is not idempotent.
     pub base_sequence: i32,
-    /// Control records, decoded, if it is a control batch.
+    /// A description of each control record. Empty for a data batch.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub control: Vec<String>,
     /// The records, if they were asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<Vec<RecordDump>>,
-    /// Why they cannot be read, if that is so: another system may have written them in a way that
-    /// not all clients know.
+    /// The reason why the records could not be decoded, such as an unsupported encoding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
 }
 
-/// One record. Keys, values and headers are text where they are UTF-8, else hexadecimal after `0x`.
+/// One record in a log dump. Keys, values and headers appear as text if they are printable UTF-8,
+/// and otherwise as hexadecimal with a `0x` prefix.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RecordDump {
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Its timestamp in ms.
+    /// The record's timestamp in ms.
     pub timestamp: i64,
-    /// Its key.
+    /// The record's key.
     pub key: Option<String>,
-    /// Its value, unless `metadata` has it.
+    /// The record's value. `None` if it is null or was decoded into `metadata`.
     pub value: Option<String>,
-    /// Its value as a record of Kafka's cluster metadata, if that was asked for.
+    /// The record's value as a record of Kafka's cluster metadata, if that was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<MetadataRecord>,
-    /// Its headers, in order.
+    /// The record's headers, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<(String, Option<String>)>,
 }
@@ -90,7 +90,7 @@ fn as_text<S: Serializer>(codec: &Codec, serializer: S) -> Result<S::Ok, S::Erro
     serializer.collect_str(codec)
 }
 
-/// Why a dump ended.
+/// An error that ends a log dump.
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {
     /// The disk failed, or there is no such file.
@@ -98,27 +98,26 @@ pub enum DumpError {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the file system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// What stands there is no batch.
+    /// The file contains an invalid batch.
     #[error("{} at byte {position}: {fault}", path.display())]
     Fault {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The byte position of the invalid batch.
         position: u64,
-        /// What is wrong.
+        /// Why the batch is invalid.
         fault: BatchError,
     },
 }
 
-/// Lists the batches of a segment (`.log`), a snapshot (`.checkpoint`) or all segments of a
-/// directory, in order. The zeros behind the end of an active segment end it; after an error
-/// nothing more comes.
+/// Iterates over the batches of a segment, a snapshot or a log directory. An active segment ends at
+/// its zero-filled space, and iteration stops after an error.
 ///
 /// # Errors
-/// If `path` cannot be read.
+/// Fails if `path` cannot be read.
 pub fn dump(path: &Path, listed: Listed) -> Result<Dump, DumpError> {
     let failed = |source| DumpError::Io {
         path: path.to_path_buf(),
@@ -150,10 +149,10 @@ fn segment_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
         .collect())
 }
 
-/// See [`dump`].
+/// The batch iterator returned by [`dump`].
 #[derive(Debug)]
 pub struct Dump {
-    /// Still to come, last first.
+    /// The remaining files, in reverse order.
     files: Vec<PathBuf>,
     current: Option<Current>,
     listed: Listed,
@@ -234,7 +233,7 @@ impl Dump {
     }
 }
 
-/// Whether a header's worth of zeros stands there: the unused part of an active segment.
+/// Returns whether the batch header at `position` is all zeros, which marks unused space.
 fn is_zeros(file: &LogFile, position: u64) -> io::Result<bool> {
     let mut header = [0; quorate_format::BATCH_HEADER_BYTES];
     let count = file.read_at(&mut header, position)?;

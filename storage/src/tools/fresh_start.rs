@@ -17,23 +17,27 @@ use quorate_raft::{
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Offsets that the released functions leave out: 11 days of a million records a second.
+/// The default number of offsets to skip after a restore, so that the offsets of lost records are
+/// not reused. It equals 11 days of writes at a million records per second.
 #[doc(hidden)]
 pub const OFFSET_GAP: i64 = 1_000_000_000_000;
 
-/// Epochs that are left out. Kafka's clients ignore a leader whose epoch is below one they know.
+/// The number of epochs skipped after a restore. Kafka clients ignore a leader with an older epoch
+/// than they have seen.
 const EPOCH_GAP: i32 = 100_000;
 
-/// More gaps of epochs would be a leap that peers take for damage.
+/// The maximum number of epochs skipped after a restore, as a multiple of `EPOCH_GAP`. Peers would
+/// treat a larger jump as corruption.
 const GAPS_MAX: i64 = 128;
 
-/// How the end of the gap is chosen.
+/// The rule for how many offsets to skip after a restore. Skipping ensures that new records do not
+/// reuse the offsets of records that were lost.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GapRule {
-    /// So many offsets are left out.
+    /// Skip this many offsets.
     Offsets(i64),
-    /// The numbers follow the time of day.
+    /// Derive the new offset and epoch from the wall clock.
     Clock {
         /// The time, in ms since 1970.
         wall_ms: i64,
@@ -41,14 +45,15 @@ pub enum GapRule {
 }
 
 impl GapRule {
-    /// The gap that an operator has named, or else the one by the clock of this host.
+    /// Returns a rule that skips exactly `offsets` offsets or, for `None`, a rule based on this
+    /// host's clock.
     #[must_use]
     pub fn or_clock(offsets: Option<i64>) -> Self {
         offsets.map_or_else(|| Self::Clock { wall_ms: wall_ms() }, Self::Offsets)
     }
 
-    /// Where the new log begins if the old one is known up to `end`. `None`: too few numbers are
-    /// left.
+    /// Returns the start of the new log after an old log that ends at `end`, or `None` if offsets
+    /// or epochs would run out.
     #[must_use]
     pub fn start_after(self, end: OffsetAndEpoch) -> Option<OffsetAndEpoch> {
         match self {
@@ -57,7 +62,8 @@ impl GapRule {
         }
     }
 
-    /// Sleeps until the clock gives a later start than this one, mostly for less than a second.
+    /// Sleeps until a log start derived from the clock would be later than `start`, usually for
+    /// under a second. Returns immediately if this rule does not use the clock.
     #[allow(clippy::disallowed_methods)] // a command that runs offline
     pub fn wait_until_after(self, start: OffsetAndEpoch) {
         if let Self::Clock { .. } = self {
@@ -85,20 +91,21 @@ fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
     fits.then_some(OffsetAndEpoch::new(Offset(offset), Epoch(epoch)))
 }
 
-/// What a new log and its history begin with.
+/// The parameters for starting a new log from a snapshot.
 pub(super) struct Beginning<'a> {
-    /// The id of its snapshot.
+    /// The ID of the initial snapshot.
     pub(super) at: OffsetAndEpoch,
-    /// Logs with the same origin share the history.
+    /// An ID for the data that the log starts from. Only logs with the same origin can be replicas
+    /// of each other.
     pub(super) origin: u64,
     pub(super) gap: Gap,
-    /// The configured voters, unless the snapshot names them.
+    /// The static voter list, or `None` if the snapshot contains the voter set.
     pub(super) fixed: Option<&'a [NodeId]>,
     /// The log version that the records of the snapshot need.
     pub(super) version: u8,
 }
 
-/// Makes a snapshot in `dir` the start of a log and of a history.
+/// Writes the state files that make a snapshot in `dir` the start of a new log.
 pub(super) fn begin_log<D: Disk>(
     disk: &D,
     dir: &Path,

@@ -1,4 +1,4 @@
-//! Reads what a stopped node has, for a quorum that has lost its majority for good.
+//! Reads a stopped node's log after its quorum has permanently lost its majority.
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, RecoveryError, StateFileError};
@@ -13,20 +13,20 @@ use crate::recovery::trust::trust;
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::path::{Path, PathBuf};
 
-/// What a stopped node has.
+/// A summary of a stopped node's log, for disaster recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
-    /// Directory of its log.
+    /// Directory of the node's log.
     pub dir: PathBuf,
-    /// The newest epoch that it knows.
+    /// The latest epoch that the node has seen.
     pub quorum_epoch: Epoch,
-    /// Epoch of its last record.
+    /// Epoch of the node's last record.
     pub last_epoch: Epoch,
-    /// End of its log (exclusive).
+    /// End of the node's log (exclusive).
     pub log_end: Offset,
-    /// The voters that its log names.
+    /// The latest voter set in the log.
     pub voters: Option<LoggedSet>,
-    /// The voters that it was configured with, if the log names none.
+    /// The static voter list, if the log has no voter set.
     pub configured: Vec<NodeId>,
 }
 

@@ -1,7 +1,7 @@
-//! What a stopped node has left of its quorum's log, for `quorate recover`.
+//! Reads and compares the logs of surviving nodes for `quorate recover`.
 //!
-//! A directory that an earlier run has recovered has the highest epoch and offset, but no more
-//! records than before. As long as nobody has used the recovered log, the one before it counts.
+//! An already recovered directory has the highest epoch and offset but no additional records. So
+//! until the recovered log is used, the original log is compared instead.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::found;
@@ -22,7 +22,7 @@ use quorate_raft::{
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// One line: the offset at which a recovered log began, and the folder of the log before it.
+/// The file that records a recovered log's start offset and the directory of the original log.
 pub(super) const RECOVERED_NAME: &str = "quorate-recovered";
 
 /// Bytes of the log that are read at once.
@@ -33,24 +33,27 @@ const READ_BYTES: usize = 1024 * 1024;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Remains {
-    /// The log that counts. Its folder is a kept one if `recovered` is set.
+    /// A summary of the log, for comparison with other nodes. If `recovered` is set, it describes
+    /// the original log that the earlier `quorate recover` preserved.
     pub survivor: Survivor,
-    /// The start of the unused log that an earlier run has made of it.
+    /// The start of the log that an earlier `quorate recover` created here. `None` if there is no
+    /// such log, or if it has been used since.
     pub recovered: Option<OffsetAndEpoch>,
     /// The data directory of each fixed voter, as this node knew it.
     pub holders: Vec<Holder>,
-    /// The history of the log, and how much of it the node knew to be committed.
+    /// The log's history ID (which distinguishes it from unrelated logs) and last known committed
+    /// offset.
     pub history: StoredHistory,
-    /// The small files that were left out.
+    /// The corrupt state files that were ignored.
     pub damaged: Vec<PathBuf>,
     pub(super) found: Found,
 }
 
 impl Remains {
-    /// Reads the log in `dir` and changes nothing. `own`: the id of its data directory.
+    /// Reads the log in `dir` without modifying it. `own` is its data directory's ID.
     ///
     /// # Errors
-    /// As a start would name it.
+    /// Returns the error that startup would report.
     pub fn read(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
         let newest = Self::read_folder(dir, own)?;
         let path = dir.join(RECOVERED_NAME);
@@ -85,7 +88,7 @@ impl Remains {
         })
     }
 
-    /// Whether `other` knows records to be committed that this log lacks.
+    /// Returns whether this log lacks records that `other` knows to be committed.
     #[must_use]
     pub fn lacks_committed_of(&self, other: &Self) -> bool {
         let committed = other.history.committed;
@@ -99,7 +102,8 @@ impl Remains {
         committed > self.found.log_end || epochs.is_some_and(|(own, its)| own != its)
     }
 
-    /// Whether the two logs may be of one history.
+    /// Returns whether the two logs may be replicas of the same log, so that comparing them makes
+    /// sense.
     #[must_use]
     pub fn is_comparable(&self, other: &Self) -> bool {
         let (ours, theirs) = (self.history.history, other.history.history);
@@ -116,8 +120,10 @@ impl Remains {
             && !other.has_begun_without(self)
     }
 
-    /// Epoch and checksum of the batch at offset 0, if it is committed. A log of an older release
-    /// does not say, so it counts once clients have appended.
+    /// Returns the epoch and CRC of the batch at offset 0, if it is known to be committed.
+    ///
+    /// Older releases store no committed offset. In their logs, the batch is assumed to be
+    /// committed once clients have appended records.
     fn committed_first_batch(&self) -> Option<(Epoch, u32)> {
         let is_older = self.history == StoredHistory::default();
         let is_committed = self.history.committed > Offset(0)
@@ -134,7 +140,10 @@ impl Remains {
         first
     }
 
-    /// Whether this log has an id and never had a second voter, and `other` the reverse.
+    /// Returns whether this log was bootstrapped by a single voter, independently of `other`.
+    ///
+    /// The evidence is that this log has a history ID and never had a second voter. In contrast,
+    /// `other` has records and several voters, but no history ID.
     fn has_begun_without(&self, other: &Self) -> bool {
         let has_several = |log: &Self| {
             let sets = newest_voters(&log.found);
@@ -146,38 +155,38 @@ impl Remains {
         has_only_id && is_alone && other.survivor.log_end > Offset(0) && has_several(other)
     }
 
-    /// An empty log, or one of an older release, names no history. It can belong to that of `other`
-    /// unless its last record is from before the origin of `other`.
+    /// Returns whether this log lacks a history ID but could still be a replica of `other`. For
+    /// that, it must be empty or have reached the epoch at which the history of `other` began.
     fn may_follow(&self, other: &Self) -> bool {
         let log = &self.survivor;
         let is_later = log.log_end.0 == 0 || log.last_epoch >= other.history.origin_epoch;
         !self.history.history.is_known() && is_later
     }
 
-    /// Whether the node has stored a record since it was formatted or loaded a snapshot.
+    /// Returns whether the node has stored a record since it was formatted or loaded a snapshot.
     #[must_use]
     pub fn has_records(&self) -> bool {
         self.survivor.log_end > self.found.log_start.offset
     }
 
-    /// Whether a node has ever opened the folder, or `quorate format` has made it.
+    /// Returns whether a node has ever opened the directory, or `quorate format` has made it.
     #[must_use]
     pub fn is_log(&self) -> bool {
         let is_damaged = |path: &PathBuf| path.ends_with(PARTITION_METADATA_NAME);
         self.found.has_partition_metadata || self.bytes() > 0 || self.damaged.iter().any(is_damaged)
     }
 
-    /// About the size of a copy of the records.
+    /// Estimates the space needed to copy the records.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let snapshot = self.found.snapshot.as_ref();
         self.found.bytes + snapshot.map_or(0, |snapshot| snapshot.bytes)
     }
 
-    /// Reads all records that a successor would copy.
+    /// Validates all records that recovery would copy.
     ///
     /// # Errors
-    /// The first damage.
+    /// Returns the first corruption found.
     pub fn check_records(&self) -> Result<(), RecoveryError> {
         if let Some(snapshot) = &self.found.snapshot {
             check_batches(&FileDisk, &snapshot.path(&self.survivor.dir), |_, _| Ok(()))?;
@@ -185,8 +194,8 @@ impl Remains {
         Ok(self.walk(|_, _| Ok(true))?)
     }
 
-    /// Whether a recovered log has got a record from a client, a commit of a group, another voter
-    /// or another policy.
+    /// Returns whether a recovered log has received client records, group commits, or a voter or
+    /// policy change.
     fn is_used(&self) -> Result<bool, StorageError> {
         let sets = newest_voters(&self.found);
         let snapshot = self.found.snapshot.as_ref();
@@ -237,8 +246,8 @@ impl Remains {
     }
 }
 
-/// Release 0.2.0 recovers by a last batch that names one voter, in an epoch without a leader. That
-/// batch says nothing about the quorum, so the log counts as it was before.
+/// Excludes from `survivor` the voter set batches that release 0.2.0's `quorate recover` appended
+/// to the log. No leader wrote them, so they must not make the log look more recent.
 fn leave_out_forced_voter(survivor: &mut Survivor, found: &Found) {
     let named = found.voter_sets.encode();
     let headers = batches(&named).flatten().map(|(header, _)| header);

@@ -1,4 +1,5 @@
-//! Has a log begin with a backup, and moves its start over the gap that its voters agree on.
+//! Restores a backup into an empty log. New records start after an offset gap, so that offsets lost
+//! with the old quorum are never reused.
 
 use crate::disk::{Disk, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
@@ -18,33 +19,39 @@ use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, start_by_clock};
 use std::io;
 use std::path::Path;
 
-/// Stands for the end of the gap in the origin of all restores by the clock.
+/// A constant that replaces the start offset when a restored log's origin ID is computed. It is
+/// used if that offset will come from the clock, and so is not known yet.
 const BY_CLOCK: u64 = u64::MAX;
 
 /// A restore into one directory.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Restore<'a> {
-    /// The backup.
+    /// The path of the backup file.
     pub path: &'a Path,
-    /// The folder of the log, which no node has used.
+    /// The target log directory, which must be unused.
     pub dir: &'a Path,
     /// The id of the cluster, if it is known.
     pub cluster_id: Option<&'a str>,
-    /// The first voters.
+    /// The initial voters of the new quorum.
     pub voters: NewVoters<'a>,
-    /// Where new records begin.
+    /// How many offsets to skip between the backup's end and the first new record. Skipping
+    /// prevents reuse of offsets that the old quorum assigned after the backup was taken.
     pub gap: GapRule,
 }
 
 impl Restore<'_> {
-    /// Writes the log. The records keep their offsets. New ones begin where the returned snapshot
-    /// ends, unless the gap follows the clock: the voters agree on that at their first election.
+    /// Creates a log from the backup and returns its initial snapshot. Restored records keep their
+    /// offsets.
     ///
-    /// `progress` is called with the bytes that were read since the last call.
+    /// With [`GapRule::Offsets`], new records start at the snapshot's end. With [`GapRule::Clock`],
+    /// the voters agree on that offset at their first election.
+    ///
+    /// `progress` is called with the number of bytes read since the previous call.
     ///
     /// # Errors
-    /// If the backup is not whole or leaves no room for new records, or the disk fails.
+    /// Fails if the backup is damaged, if too few offsets or epochs remain after it, or on an I/O
+    /// error.
     pub fn run<D: Disk>(
         self,
         disk: &D,
@@ -118,7 +125,8 @@ impl Restore<'_> {
         Ok(info)
     }
 
-    /// Where the log begins after a backup with this end.
+    /// Returns where the restored log starts, given a backup that ends at `end`. The [`Gap`] says
+    /// whether that start is final or the voters must still agree on a later one.
     fn start_after(&self, end: OffsetAndEpoch) -> Result<(OffsetAndEpoch, Gap), BackupError> {
         let start = match self.gap {
             GapRule::Clock { wall_ms } => start_by_clock(end, wall_ms).map(|_| {
@@ -138,10 +146,11 @@ impl Restore<'_> {
     }
 }
 
-/// Copies the snapshot `from`, with which a log with an open gap begins, to the agreed end `to`.
+/// Copies a restored log's initial snapshot `from`, changing its end to `to`. The voters have
+/// agreed to start new records there, so that the offsets of lost records are not reused.
 ///
 /// # Errors
-/// If it is damaged, or the disk fails or is full.
+/// Fails on corruption or an I/O error.
 #[doc(hidden)]
 pub fn copy_over_gap<D: Disk>(
     disk: &D,
@@ -180,8 +189,8 @@ fn mix(hash: u64, number: u64) -> u64 {
         .rotate_left(31)
 }
 
-/// Whether an interrupted [`restore_backup`](crate::restore_backup) may have left a file of this
-/// name.
+/// Returns whether an interrupted [`restore_backup`](crate::restore_backup) may have left a file of
+/// this name.
 #[must_use]
 pub fn is_left_by_restore(name: &str) -> bool {
     name.starts_with(LOG_START_NAME)

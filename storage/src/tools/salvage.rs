@@ -1,5 +1,4 @@
-//! Reads a log without its damaged small files. The segments and snapshots have all records, and a
-//! recovery writes the small files anew.
+//! Reads a log while ignoring corrupt state files, which disaster recovery rewrites anyway.
 
 use crate::disk::file_disk::{FileDisk, LogFile};
 use crate::disk::{Disk, OpenMode};
@@ -7,12 +6,12 @@ use crate::error::{RecoveryError, StateFileError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The real disk, as if these files were missing.
+/// A view of the real disk that hides the listed files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Without(pub Vec<PathBuf>);
 
 impl Without {
-    /// Repeats `read` until it finds no further damaged small file.
+    /// Retries `read`, hiding each corrupt state file that it reports.
     pub(crate) fn read<T>(
         &mut self,
         read: impl Fn(&Self) -> Result<T, RecoveryError>,

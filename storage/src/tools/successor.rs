@@ -22,26 +22,26 @@ use quorate_raft::{Gap, Offset, OffsetAndEpoch};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The log that follows that of a survivor.
+/// The single-voter log that `quorate recover` builds from a surviving node's log.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Successor<'a> {
-    /// The log's folder in the data directory.
+    /// The log's directory in the data directory.
     pub dir: &'a Path,
-    /// What was read there.
+    /// The surviving log to copy.
     pub remains: &'a Remains,
-    /// Its first offset, and an epoch above all that the quorum had.
+    /// The new log's start offset, and an epoch above any that the old quorum used.
     pub start: OffsetAndEpoch,
-    /// Its only voter.
+    /// The only voter of the new quorum.
     pub voter: LoggedVoter,
     /// The id of the cluster, if the node knows it.
     pub cluster_id: Option<&'a str>,
-    /// The id of the topic, for a log whose file of it is damaged.
+    /// The topic ID to use if `partition.metadata` is unreadable.
     pub topic_id: [u8; 16],
 }
 
 impl Successor<'_> {
-    /// The folder that holds the survivor's old log after [`Self::write`].
+    /// Returns the directory that holds the survivor's old log after [`Self::write`].
     #[must_use]
     pub fn kept(&self) -> PathBuf {
         match self.remains.recovered {
@@ -50,10 +50,11 @@ impl Successor<'_> {
         }
     }
 
-    /// Writes the log. `progress` is called with the bytes that were copied since the last call.
+    /// Writes the new log and swaps it with the old one. `progress` is called with the number of
+    /// bytes copied since the previous call.
     ///
     /// # Errors
-    /// What the disk says, or what is wrong with the old log. No old file is lost.
+    /// Fails on an I/O error or if the old log is corrupt. The old files are preserved.
     pub fn write(&self, progress: &mut dyn FnMut(u64)) -> Result<(), RecoveryError> {
         let new = prepare_swap(self.dir)?;
         if let Err(error) = self.write_files(&new, progress) {
@@ -106,8 +107,8 @@ impl Successor<'_> {
         Ok(())
     }
 
-    /// The end of the last data record. After a snapshot of release 0.2.0 the log only assumes one
-    /// at its first batch, which the new log does not have.
+    /// Returns the end offset of the last data record. Snapshots from release 0.2.0 only yield an
+    /// estimate, which is corrected here.
     fn data_end(&self) -> Result<Offset, RecoveryError> {
         let known = self.remains.found.producers.data_end;
         let is_before = |one: &&SnapshotInfo| {
@@ -158,7 +159,8 @@ impl Successor<'_> {
         })
     }
 
-    /// The snapshot that stands for the first records. Kafka's counts only if segments are gone.
+    /// Returns the snapshot to copy early records from. A Kafka snapshot is used only if the log
+    /// was trimmed.
     fn snapshot(&self) -> Option<&SnapshotInfo> {
         let found = &self.remains.found;
         let is_shortened = found.log_start.offset > Offset(0);
@@ -166,7 +168,8 @@ impl Successor<'_> {
         snapshot.filter(|snapshot| snapshot.readable_from.is_some() || is_shortened)
     }
 
-    /// Copies the records of the snapshot. Returns its end.
+    /// Passes the batches of the old log's snapshot to `add`. Returns the snapshot's end offset, or
+    /// 0 if there is no snapshot to copy.
     fn copy_snapshot(
         &self,
         add: &mut impl FnMut(&BatchHeader, &[u8]) -> Result<(), StorageError>,

@@ -13,16 +13,16 @@ use crate::segment::SPARE_NAME;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Holds the new files until they move in.
+/// The staging directory for the new files.
 const NEW: &str = "recover-new";
-/// Holds the old files until all of them are there.
+/// The directory that collects the old log's files while `quorate recover` replaces them.
 const OLD: &str = "recover-old";
 
 fn has_log(dir: &Path) -> bool {
     dir.join(PARTITION_METADATA_NAME).exists()
 }
 
-/// Whether `quorate recover` was interrupted while it moved the files of the log in `dir`.
+/// Returns whether `quorate recover` was interrupted while it moved the files of the log in `dir`.
 #[doc(hidden)]
 #[must_use]
 pub fn is_swap_interrupted(dir: &Path) -> bool {
@@ -30,7 +30,8 @@ pub fn is_swap_interrupted(dir: &Path) -> bool {
     !has_log(dir) && has_log(&dir.join(NEW)) && (has_log(&old) || !old.exists())
 }
 
-/// Makes the empty folder for the new files. They must include a `partition.metadata`.
+/// Creates an empty staging directory for a replacement log and returns its path. The files that
+/// the caller puts there must include `partition.metadata`.
 pub(super) fn prepare_swap(dir: &Path) -> Result<PathBuf, StorageError> {
     give_up_swap(dir)?;
     // In this order, files that were only prepared never look like an interrupted swap.
@@ -42,7 +43,7 @@ pub(super) fn prepare_swap(dir: &Path) -> Result<PathBuf, StorageError> {
     Ok(dir.join(NEW))
 }
 
-/// Removes what was prepared for a swap that has not begun.
+/// Removes the staging directories of a log replacement that has not started moving files.
 pub(super) fn give_up_swap(dir: &Path) -> Result<(), StorageError> {
     assert!(!is_swap_interrupted(dir), "{}", dir.display());
     let (new, old) = (dir.join(NEW), dir.join(OLD));
@@ -52,14 +53,15 @@ pub(super) fn give_up_swap(dir: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// The name of the folder in `dir` that the next swap leaves the old files in.
+/// Returns the name of the subdirectory of `dir` in which the next `quorate recover` will keep the
+/// old log.
 pub(super) fn next_kept_name(dir: &Path) -> String {
     let mut names = (1_u32..).map(|number| format!("before-recover-{number}"));
     let free = names.find(|name| !dir.join(name).exists());
     free.expect("a free number")
 }
 
-/// Replaces the files of `dir` by the prepared ones.
+/// Replaces the log files in `dir` with those in the staging directory.
 pub(super) fn swap(dir: &Path) -> Result<(), StorageError> {
     if !has_log(dir) {
         // Its move marks the beginning of the swap. No node starts with an empty one.
@@ -70,10 +72,11 @@ pub(super) fn swap(dir: &Path) -> Result<(), StorageError> {
     finish_swap(dir)
 }
 
-/// Completes the swap in `dir`, if one was interrupted.
+/// Finishes replacing the log files in `dir`, if `quorate recover` was interrupted while moving
+/// them.
 ///
 /// # Errors
-/// What the file system says. The call can be repeated.
+/// Returns any I/O error. The call can be repeated.
 #[doc(hidden)]
 pub fn finish_swap(dir: &Path) -> Result<(), StorageError> {
     if !is_swap_interrupted(dir) {

@@ -1,10 +1,9 @@
-//! Checks a log from its first to its last byte, offline, and changes nothing. The same reading
-//! half as recovery, so what it accepts, the next start accepts; and beyond that the files that a
-//! start does not need or makes anew: indexes, snapshots, and all that a clean stop left.
+//! Read-only, offline verification of an entire log.
 //!
-//! What a crash may leave is no fault: an unfinished write, indexes of the last two segments that
-//! were not written, epochs without records. In a log that Kafka wrote, indexes and marks are not
-//! looked at: Kafka makes its indexes anew at each start.
+//! It shares recovery's inspection, so startup accepts any log that passes. It also checks indexes,
+//! snapshots and clean-shutdown files. Normal crash artifacts are accepted: a torn write, missing
+//! indexes for the last two segments, and epochs without records. In Kafka's logs, indexes and
+//! marks are not checked, since Kafka rebuilds indexes at startup.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::found as found_in;
@@ -25,44 +24,44 @@ use crate::snapshot::check::check_snapshot;
 use quorate_raft::{Epoch, EpochStart, Offset};
 use std::path::{Path, PathBuf};
 
-/// A log without a fault.
+/// A summary of a log that passed verification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyReport {
-    /// Segments that hold batches.
+    /// The number of non-empty segments.
     pub segments: usize,
-    /// Batches in them.
+    /// The number of batches in the log.
     pub batches: u64,
-    /// Bytes of these batches.
+    /// The total size of the batches.
     pub bytes: u64,
-    /// First offset.
+    /// The log start offset.
     pub log_start: Offset,
-    /// End (exclusive).
+    /// The log end offset (exclusive).
     pub log_end: Offset,
     /// Where each epoch begins.
     pub epochs: Vec<EpochStart>,
     /// Whether the log was closed cleanly.
     pub is_clean: bool,
-    /// An unfinished write behind the end: no fault, the next start cuts it off.
+    /// A harmless torn write after the log end, which the next startup truncates.
     pub torn: Option<Torn>,
 }
 
-/// Where a log is at fault.
+/// A verification failure and its location.
 #[derive(Debug, thiserror::Error)]
 #[error("{fault}")]
 pub struct VerifyFault {
     /// The segment file, or the file or directory that is at fault.
     pub segment: PathBuf,
-    /// Byte where the fault begins; 0 if it is of the file as a whole.
+    /// The byte position of the problem, or 0 if it concerns the whole file.
     pub position: u64,
-    /// What is wrong.
+    /// The error that verification found.
     pub fault: RecoveryError,
 }
 
-/// Checks the log in `dir`. `progress` is called every few mebibytes with the segment's path and
-/// the bytes checked so far.
+/// Verifies the log in `dir` without modifying it. `progress` is called every few MiB with the
+/// current segment's path and the total bytes checked.
 ///
 /// # Errors
-/// The first fault, as the next start would name it.
+/// Returns the first problem found, in the form that startup uses for its errors.
 pub fn verify_dir(
     dir: &Path,
     progress: &mut dyn FnMut(&Path, u64),
@@ -130,7 +129,7 @@ fn corrupt(
     }
 }
 
-/// The index files must be what the batches make of them, where they were finished.
+/// Checks that the index files of sealed segments match their batches.
 fn check_indexes(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
     if found.identity.is_none() {
         return Ok(());
@@ -191,7 +190,7 @@ fn check_index(
     Ok(())
 }
 
-/// All that a clean stop left must be as it was left.
+/// Checks that the log and state files match the clean-shutdown marker.
 fn check_clean_stop(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
     let Some(clean) = found.clean else {
         return Ok(());

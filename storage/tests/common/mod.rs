@@ -1,5 +1,5 @@
-//! Shared by the tests of the log: batches, a driver that carries out I/O, and chance from a seed.
-#![allow(dead_code)] // every test file uses a part
+//! Shared helpers for the log tests: batch builders, a synchronous I/O driver and a seeded RNG.
+#![allow(dead_code)] // each test binary uses only some of the helpers
 
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, BatchHeader, NewRecord, batches};
@@ -11,13 +11,13 @@ use quorate_storage::{
 };
 use std::path::{Path, PathBuf};
 
-/// Of every test's topic.
+/// The topic id used by the test logs.
 pub const TOPIC: [u8; 16] = [7; 16];
 
-/// Later than any epoch in the tests.
+/// The quorum epoch passed to recovery. It is higher than the epoch of any test batch.
 pub const QUORUM_EPOCH: Epoch = Epoch(1_000_000);
 
-/// Numbers from a seed (splitmix64).
+/// A seeded pseudorandom number generator (SplitMix64).
 #[derive(Clone)]
 pub struct Rng(pub u64);
 
@@ -55,7 +55,7 @@ pub fn config(segment_bytes: u64) -> LogConfig {
     config_in(dir(), segment_bytes)
 }
 
-/// A batch of one record and exactly `size` bytes, whose content tells `tag`.
+/// Builds a single-record batch of exactly `size` bytes, with contents derived from `tag`.
 pub fn batch(base: Offset, epoch: Epoch, size: usize, tag: u64) -> StampedBatch {
     let mut value = vec![0; size];
     let mut rng = Rng(tag);
@@ -86,7 +86,7 @@ pub fn stamped(bytes: Vec<u8>) -> StampedBatch {
     }
 }
 
-/// A log and somebody who carries out its I/O at once.
+/// An open log whose I/O is executed synchronously under the test's control.
 pub struct Driver<D: Disk> {
     pub disk: D,
     pub writer: LogWriter<D>,
@@ -95,7 +95,7 @@ pub struct Driver<D: Disk> {
     pub in_flight: Vec<Io<D>>,
 }
 
-/// What opening found.
+/// The log state found by recovery.
 #[derive(Debug)]
 pub struct Opened {
     pub log_start: Offset,
@@ -134,7 +134,7 @@ pub fn open<D: Disk>(disk: &D, config: LogConfig) -> Result<Driver<D>, RecoveryE
 }
 
 impl<D: Disk> Driver<D> {
-    /// Starts what can be started.
+    /// Moves all I/O that the writer has ready into `in_flight`, without executing it.
     pub fn start(&mut self) {
         while let Some(io) = self.writer.poll() {
             self.in_flight.push(io);
@@ -147,7 +147,7 @@ impl<D: Disk> Driver<D> {
         );
     }
 
-    /// Completes the started I/O number `index`.
+    /// Executes the in-flight I/O at `index` and reports the result to the writer.
     pub fn complete(&mut self, index: usize) -> Result<Option<LogEvent>, StorageError> {
         let event = match self.in_flight.remove(index) {
             Io::Group(group) => {
@@ -165,7 +165,7 @@ impl<D: Disk> Driver<D> {
         Ok(event)
     }
 
-    /// Carries everything out, in order, until nothing is left to do.
+    /// Executes I/O in order until the writer is idle, and returns the resulting events.
     pub fn settle(&mut self) -> Result<Vec<LogEvent>, StorageError> {
         let mut events = Vec::new();
         loop {
@@ -177,14 +177,14 @@ impl<D: Disk> Driver<D> {
         }
     }
 
-    /// Appends one batch at the end.
+    /// Queues one batch at the end of the log, without flushing it.
     pub fn append(&mut self, epoch: i32, size: usize, tag: u64) -> StampedBatch {
         let batch = batch(self.writer.appended_end(), Epoch(epoch), size, tag);
         self.writer.append(batch.clone());
         batch
     }
 
-    /// Appends and flushes `count` batches of `size` bytes each in their own group.
+    /// Appends `count` batches of `size` bytes, flushing after each one.
     pub fn fill(&mut self, epoch: i32, count: usize, size: usize) -> Vec<StampedBatch> {
         (0..count)
             .map(|index| {
@@ -199,7 +199,7 @@ impl<D: Disk> Driver<D> {
         self.writer.truncate(Offset(end), Generation(generation));
     }
 
-    /// What a log of batches without producers knows of producers.
+    /// Returns an empty producer state at the log end, which fits batches without producer ids.
     pub fn producers(&self) -> StateAt {
         let none = DerivedState::new(ProducerLimits::default(), self.index.log_start());
         none.snapshot(self.writer.appended_end())
@@ -212,7 +212,7 @@ impl<D: Disk> Driver<D> {
         assert!(self.writer.poll().is_none());
     }
 
-    /// All batches below the flushed end, read back.
+    /// Reads all flushed batches from the disk.
     pub fn read_all(&self) -> Vec<Vec<u8>> {
         let end = self.index.flushed_end();
         let mut out = Vec::new();
@@ -238,7 +238,7 @@ pub fn is_prepare<D: Disk>(io: &Io<D>) -> bool {
     matches!(io, Io::Job(job) if job.is_prepare())
 }
 
-/// Whether it may be under way together with a group.
+/// Returns whether `io` may run concurrently with a write group.
 fn goes_beside<D: Disk>(io: &Io<D>) -> bool {
     is_prepare(io) || matches!(io, Io::Job(job) if job.name() == "roll")
 }
@@ -251,7 +251,7 @@ pub fn log_path(base: i64) -> PathBuf {
     dir().join(format!("{base:020}.log"))
 }
 
-/// Content of all files of the log's directory, to see that nothing was changed.
+/// Returns the name and contents of each file in `dir`, so that tests can detect modifications.
 pub fn all_files(disk: &SimDisk, dir: &Path) -> Vec<(String, Vec<u8>)> {
     let names = disk.list(dir).unwrap();
     let content = |name: String| {

@@ -1,5 +1,5 @@
-//! The disk under test: a simulated one, and deliberate mistakes between it and the storage code
-//! that the harness must find.
+//! A wrapper around the simulated disk that can inject deliberate bugs, to prove that the crash
+//! tests detect them.
 
 use quorate_storage::sim_disk::{SimDisk, SimFile};
 use quorate_storage::{BLOCK_BYTES, Disk, DiskFile, OpenMode};
@@ -7,35 +7,38 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-/// A mistake that storage code, or whoever drives it, could make.
+/// A deliberate bug in the storage code or its I/O driver that the crash tests must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mistake {
-    /// A truncation leaves the file as long as it was.
+    /// Truncating a file leaves its length unchanged.
     NothingIsCut,
-    /// A prepared segment has the bytes of one that was removed instead of zeros.
+    /// A preallocated segment contains the data of a deleted segment instead of zeros.
     NothingIsZeroed,
-    /// The marks are not looked at: recovery cuts at the first bad batch, as Kafka does.
+    /// Recovery ignores the per-write recovery metadata and truncates at the first bad batch, as
+    /// Kafka does.
     MarksAreIgnored,
     /// Directories are never flushed.
     DirectoriesAreNotFlushed,
-    /// Recovery reports what can be read, without making it durable.
+    /// Recovery accepts the readable records without flushing them.
     RecoveryDoesNotFlush,
-    /// The write of the group before, with the same tail block, is still on its way and lands last.
+    /// The previous write group's data lands last and overwrites the block it shares with the next
+    /// group.
     TailIsWrittenTwice,
-    /// A group is flushed before its data is written.
+    /// A write group's fsync runs before its data is written.
     FlushOvertakesWrite,
-    /// The flush of a group counts for the next one as well, which was written meanwhile.
+    /// A write group skips its own fsync if it overlapped with the previous group's.
     EarlierFlushCounts,
-    /// The mark of a group goes where that of the group before the last stands, as if only one were
-    /// on its way.
+    /// The recovery metadata of write n erases that of write n - 2, as if a segment had two blocks
+    /// for it instead of four.
     MarksHaveTwoSlots,
-    /// A mark says that the group before is durable, though it is only being flushed.
+    /// A write's recovery metadata declares the previous write durable while it is still being
+    /// flushed.
     MarkVouchesTooEarly,
-    /// What is flushed counts, whichever truncation came in between.
+    /// A flush is acknowledged even though a truncation has since invalidated its records.
     OldGenerationCounts,
 }
 
-/// A simulated disk, or one with a mistake. Cloning gives another handle of the same.
+/// A simulated disk with an optional injected bug. Clones refer to the same disk.
 #[derive(Clone)]
 pub struct TestDisk {
     pub sim: SimDisk,
@@ -46,7 +49,7 @@ pub struct TestDisk {
 #[derive(Default)]
 struct Shared {
     is_recovering: bool,
-    /// The last log file that lost its name.
+    /// The contents of the most recently deleted or replaced segment file.
     removed: Vec<u8>,
 }
 
@@ -83,7 +86,7 @@ impl TestDisk {
         self.mistake == Some(mistake)
     }
 
-    /// Keeps what is about to lose its name.
+    /// Saves the contents of a file that is about to be deleted or replaced.
     fn keep_removed(&self, path: &Path) {
         if let Some(content) = self.sim.content(path) {
             self.shared.lock().unwrap().removed = content;
@@ -113,7 +116,8 @@ impl Disk for TestDisk {
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<TestFile> {
-        // Without its identity a log is taken for Kafka's, which has no note of its end either.
+        // A log without an identity file is treated as written by Kafka. Such a log has no file
+        // that records its end either, so hide both.
         let hidden = ["quorate-log", "quorate-end.tmp"];
         if self.has(Mistake::MarksAreIgnored)
             && mode == OpenMode::Read
@@ -156,14 +160,15 @@ impl Disk for TestDisk {
 }
 
 impl TestFile {
-    /// Whether a flush of the file is left out.
+    /// Returns whether the injected bug currently suppresses flushes of this file.
     fn is_not_flushed(&self) -> bool {
         self.disk.has(Mistake::RecoveryDoesNotFlush)
             && self.is_log
             && self.disk.shared.lock().unwrap().is_recovering
     }
 
-    /// `buf` with old batches where it is zero; marks are as they should be.
+    /// Returns `buf` with its all-zero blocks replaced by stale data from a deleted segment. That
+    /// segment's recovery metadata is not copied.
     fn recycled(&self, buf: &[u8], pos: u64) -> Vec<u8> {
         let mut old = self.disk.shared.lock().unwrap().removed.clone();
         old.resize(pos as usize + buf.len(), 0);
@@ -177,7 +182,7 @@ impl TestFile {
         out
     }
 
-    /// A block of a mark, for the mistake that does not look at it.
+    /// Zeroes every block of recovery metadata in `buf`, to implement `Mistake::MarksAreIgnored`.
     fn blank_marks(&self, buf: &mut [u8]) {
         for block in buf.chunks_exact_mut(BLOCK_BYTES) {
             if block.starts_with(b"QRTMARK") {

@@ -1,5 +1,6 @@
-//! The crashes and the damage of `main.rs`, at every operation and every byte.
-#![allow(dead_code)] // only `main.rs` makes mistakes on purpose
+//! Exhaustive versions of the tests in `mod.rs`, which crash at every disk operation and corrupt
+//! every byte.
+#![allow(dead_code)] // only `mod.rs` injects deliberate bugs
 
 #[path = "../common/mod.rs"]
 mod common;

@@ -1,40 +1,41 @@
-//! What may be found after a crash, by bookkeeping that knows nothing of files.
+//! A reference model of the log's valid contents after a crash, independent of the file format.
 
 use crate::common::Rng;
 use quorate_raft::ElectionState;
 use quorate_storage::LogEvent;
 
-/// What is wrong with what was found.
+/// A description of a failed check.
 pub type Violation = String;
 
-/// One batch: the offset after it, its epoch, its bytes.
+/// A batch's exclusive end offset, epoch and encoded bytes.
 pub type Batch = (i64, i32, Vec<u8>);
 
-/// One version of the log.
+/// The batches of one version of the log, in offset order.
 pub type History = Vec<Batch>;
 
-/// See the module.
+/// The log contents and election states that recovery is allowed to find.
 #[derive(Clone, Default)]
 pub struct Model {
-    /// Since the last truncation that was reported: before and after each later one.
+    /// The versions of the log that may be on disk: one from before the pending truncations, and
+    /// one after each of them.
     pub candidates: Vec<History>,
-    /// At least up to here (exclusive).
+    /// The minimum log end offset that recovery must find.
     pub floor: i64,
-    /// What was durable when the newest group was begun.
+    /// The durable end offset at the time the newest flushed write group was started.
     pub before_newest: i64,
-    /// The next group was begun before the last one was flushed.
+    /// Whether the next write group started before the latest one finished flushing.
     pub is_overlapped: bool,
     before_last: i64,
-    /// Truncations that were asked for and not reported: the end and the generation of each.
+    /// The end offset and generation of each truncation that was requested but has not completed.
     pub waiting: Vec<(i64, u64)>,
     pub generation: u64,
-    /// What quorum-state may say; the last is the newest.
+    /// The election states that the `quorum-state` file may contain, oldest first.
     pub elections: Vec<ElectionState>,
-    /// Whoever listens to the log counts what was flushed before a truncation.
+    /// Whether to inject the bug of acknowledging flushes that a truncation has invalidated.
     pub counts_old_generations: bool,
 }
 
-/// The end of a history and the epoch of its last batch.
+/// Returns the end offset and epoch of the last batch, or zeros for an empty history.
 pub fn end_of(history: &[Batch]) -> (i64, i32) {
     let last = history.last();
     last.map_or((0, 0), |(end, epoch, _)| (*end, *epoch))
@@ -54,13 +55,14 @@ impl Model {
         self.candidates.last_mut().unwrap()
     }
 
-    /// A truncation that keeps `keep` batches was asked for. `is_started`: whether the first that
-    /// waits is being carried out, as it is not forgotten then.
+    /// Records a request to truncate the log to `keep` batches, and returns the new end offset.
+    /// `is_started` means that the oldest pending truncation is already running and cannot be
+    /// superseded.
     pub fn on_truncate(&mut self, keep: usize, is_started: bool) -> i64 {
         let kept = self.current()[..keep].to_vec();
         let end = end_of(&kept).0;
         self.generation += 1;
-        // The writer forgets truncations that a later, deeper one makes pointless.
+        // The writer drops queued truncations that this one supersedes.
         while let Some((old, _)) = self.waiting.last()
             && *old >= end
             && !(is_started && self.waiting.len() == 1)
@@ -106,7 +108,8 @@ impl Model {
         }
     }
 
-    /// All below `end` is durable, but for what a truncation that waits takes away.
+    /// Records that offsets below `end` are durable, except those that a pending truncation
+    /// removes.
     fn raise(&mut self, end: i64) {
         let cut = self.waiting.iter().map(|(end, _)| *end).min();
         self.floor = match cut {
@@ -115,7 +118,7 @@ impl Model {
         };
     }
 
-    /// Whether `found` may be all there is.
+    /// Checks that `found` is a prefix of a possible log version and includes every flushed batch.
     pub fn check(&self, found: &[Vec<u8>]) -> Result<(), Violation> {
         let is_prefix = |history: &&History| {
             found.len() <= history.len()
@@ -138,7 +141,8 @@ impl Model {
         Ok(())
     }
 
-    /// What a listener that mixes generations up has acknowledged of the newest history.
+    /// Checks that `found` includes every batch that a buggy caller would have acknowledged. That
+    /// caller counts a flush even if a truncation has since invalidated it.
     fn check_acknowledged(&self, found: &[Vec<u8>]) -> Result<(), Violation> {
         let newest = self.candidates.last().unwrap();
         let acknowledged = newest.iter().filter(|(end, _, _)| *end <= self.floor);
@@ -158,7 +162,7 @@ impl Model {
         Err(format!("quorum-state says {found:?}, may say {may:?}"))
     }
 
-    /// The process starts again and finds this: from now on it is durable.
+    /// Resets the model to the state recovered at a restart, which must be durable from then on.
     pub fn on_start(&mut self, found: &[Vec<u8>], election: ElectionState) {
         let history = self.candidates.iter().rev().find(|history| {
             found.len() <= history.len() && found.iter().zip(*history).all(|(a, (_, _, b))| a == b)
@@ -172,7 +176,8 @@ impl Model {
     }
 }
 
-/// Everything by chance from one number, which stands in every message.
+/// Derives a separate RNG for each `purpose` from `seed`, so that the seed in a failure message
+/// reproduces the whole run.
 pub fn rng(seed: u64, purpose: u64) -> Rng {
     let mut rng = Rng(seed ^ purpose.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     rng.next();

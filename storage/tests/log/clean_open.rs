@@ -1,5 +1,5 @@
-//! A log that was closed cleanly is opened without being read, as long as it is as it was left; and
-//! what a disk did to its bytes meanwhile is found when they are read.
+//! Tests for opening a log after a clean shutdown. Recovery skips the full scan if the files appear
+//! unchanged, and corrupt batches are then detected when they are read.
 
 use crate::common;
 
@@ -17,7 +17,7 @@ use std::{fmt, io};
 
 const SEGMENT: u64 = 64 * 1024;
 
-/// A log of `count` batches of 1000 bytes in two epochs, closed cleanly.
+/// Creates a cleanly closed log with `count` batches of 1000 bytes in two epochs.
 fn closed(count: usize) -> (SimDisk, Vec<StampedBatch>) {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
@@ -115,7 +115,7 @@ impl DiskFile for CountingFile {
     }
 }
 
-/// Opens and says how many bytes were read for it.
+/// Opens the log and returns the number of bytes that recovery read.
 fn read_by_open(disk: SimDisk) -> u64 {
     let read = Arc::new(AtomicU64::new(0));
     let disk = Counting {
@@ -139,7 +139,7 @@ fn a_log_that_was_closed_cleanly_is_not_read() {
     assert!(found.read_all() == bytes_of(&batches));
     let (less, more) = (read_by_open(small), read_by_open(large.duplicate()));
     assert!(less < 16 * 1024 && more < 16 * 1024, "{less}, {more}");
-    // After a crash all of it is read: the marker is gone.
+    // Opening removes the clean shutdown marker, so the next open scans the whole log.
     open(&large, config(SEGMENT)).unwrap();
     let found = open(&large, config(SEGMENT)).unwrap();
     assert_eq!(found.opened.report.batches, Some(2000));
@@ -171,7 +171,8 @@ fn a_log_opened_without_reading_goes_on_as_any_other() {
     );
 }
 
-/// Kafka writes `.snapshot` files whenever it opens a log, and appends behind our clean stop.
+/// Kafka may append to a log that Quorate closed cleanly. Recovery recognizes this by the
+/// `.snapshot` files that Kafka writes whenever it opens a log.
 #[test]
 fn what_kafka_appended_after_a_clean_stop_is_taken_over() {
     let (disk, mut batches) = closed(100);
@@ -202,7 +203,7 @@ fn what_kafka_appended_after_a_clean_stop_is_taken_over() {
     assert_eq!(disk.content(&snapshot), None);
 }
 
-/// Nothing in the directory can be taken away, cut, lengthened or added unnoticed.
+/// Removing, truncating, extending or adding one of the log's files forces a full scan.
 #[test]
 fn whatever_is_not_as_it_was_left_makes_everything_be_read() {
     let (disk, batches) = closed(300);
@@ -263,7 +264,7 @@ fn whatever_is_not_as_it_was_left_makes_everything_be_read() {
     assert!(tried > 100, "{tried}");
 }
 
-/// The end of the log is looked at even so.
+/// The last batch is validated even after a clean shutdown.
 #[test]
 fn a_last_batch_that_is_damaged_is_refused_at_the_start() {
     let (disk, _) = closed(300);
@@ -277,7 +278,8 @@ fn a_last_batch_that_is_damaged_is_refused_at_the_start() {
     }
 }
 
-/// What is read between two damaged batches, and what the damage is called.
+/// Reads from every offset. Asserts that batch `bad` is never returned, that errors give its
+/// location, and that all successful reads are correct.
 fn assert_read_around(driver: &Driver<SimDisk>, batches: &[StampedBatch], bad: usize, what: &str) {
     let end = Offset(batches.len() as i64);
     for (from, expected) in batches.iter().enumerate() {
@@ -285,7 +287,7 @@ fn assert_read_around(driver: &Driver<SimDisk>, batches: &[StampedBatch], bad: u
         match plan.run(&driver.disk) {
             Ok(bytes) if from != bad => assert!(bytes == expected.bytes, "{what}: {from}"),
             Ok(_) => panic!("{what}: given out"),
-            // Batches that are found by way of the damaged one are out of reach as well.
+            // A read also fails if it must scan past the damaged batch to reach its offset.
             Err(ReadError::Corrupt {
                 position, offset, ..
             }) => {
@@ -363,7 +365,7 @@ fn a_batch_in_anothers_place_is_never_given_out() {
     }
 }
 
-/// A damaged index costs time, never records.
+/// A corrupt index may slow reads down, but must not change their results.
 #[test]
 fn an_index_is_believed_only_where_it_is_right() {
     let (disk, batches) = closed(300);
@@ -430,7 +432,7 @@ fn what_is_known_of_producers_outlives_a_clean_stop() {
 #[test]
 fn a_clean_stop_leaves_the_next_segment_ready() {
     let disk = SimDisk::new();
-    // Zeroed in eight steps, of which few are done when the log is closed.
+    // Zero-filling the spare segment takes eight steps, so it is unfinished when the close begins.
     let mut driver = open(&disk, config(8 << 20)).unwrap();
     driver.writer.append(batch(Offset(0), Epoch(1), 700, 1));
     let none = driver.producers();

@@ -1,9 +1,10 @@
-//! The check and the lock of a real directory. `engine/node/tests/machine` tests the file systems.
+//! Tests for validating and locking a real data directory. `engine/node/tests/machine` covers
+//! specific file systems.
 
 use quorate_storage::{LockError, check_data_dir, lock_dir};
 use std::path::Path;
 
-/// In the target directory: `/tmp` may be in memory.
+/// Creates a temporary directory under cargo's target directory, because `/tmp` may be a tmpfs.
 fn real_dir() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }

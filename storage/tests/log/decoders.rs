@@ -1,4 +1,4 @@
-//! No bytes, whatever they are, make a decoder panic or run on; what is built comes back.
+//! Property tests: no input makes a decoder panic or loop forever, and encoded batches round-trip.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -29,7 +29,7 @@ fn decode_everything(bytes: &[u8]) {
 }
 
 proptest! {
-    /// Conformance 156, 279.
+    /// Conformance 156, 279. Random input never makes a decoder panic or read past its end.
     #[test]
     fn arbitrary_bytes_are_decoded_or_refused(bytes in vec(any::<u8>(), 0..300)) {
         decode_everything(&bytes);

@@ -1,4 +1,4 @@
-//! A log on a disk that is full: what it can still do, what waits, and how it goes on.
+//! Tests for a full disk: which log operations still work, which wait, and how they resume.
 
 use crate::common;
 
@@ -17,12 +17,12 @@ fn file(name: &str) -> PathBuf {
     dir().join(name)
 }
 
-/// Others take all room but `left` bytes.
+/// Limits the disk's free space to `left` bytes.
 fn leave(disk: &SimDisk, left: u64) {
     disk.limit_room(Some(disk.used_room() + left));
 }
 
-/// A log with one batch and its spare ready, whose disk has `left` bytes of room left.
+/// Creates a log with one batch and a preallocated spare segment, on a disk with `left` bytes free.
 fn nearly_full(left: u64) -> (SimDisk, Driver<SimDisk>) {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
@@ -32,7 +32,7 @@ fn nearly_full(left: u64) -> (SimDisk, Driver<SimDisk>) {
     (disk, driver)
 }
 
-/// Fills the active segment and the spare behind it, so that a roll finds no room for the next.
+/// Appends until the log rolls into its preallocated segment, and so needs space for the next one.
 fn roll_once(driver: &mut Driver<SimDisk>) -> Vec<LogEvent> {
     let mut events = Vec::new();
     while driver.writer.stats().rolls == 0 {
@@ -46,7 +46,7 @@ fn count(events: &[LogEvent], wanted: LogEvent) -> usize {
     events.iter().filter(|event| **event == wanted).count()
 }
 
-/// The room of a file system is taken by others a little at a time.
+/// Simulates other applications consuming all remaining free space.
 fn take_all_room(disk: &SimDisk) {
     leave(disk, 0);
 }
@@ -58,7 +58,7 @@ fn a_full_disk_is_noticed_when_the_next_segment_is_prepared_and_what_fits_is_sti
     assert_eq!(count(&events, LogEvent::DiskFull), 1);
     let why = driver.writer.why_full().map(StorageError::to_string);
     assert!(why.unwrap().contains("segment.spare.tmp"));
-    // The active segment has its room already.
+    // The active segment's space is already allocated.
     let before = driver.writer.flushed_end();
     driver.append(1, 4000, 8);
     let events = driver.settle().unwrap();
@@ -78,7 +78,7 @@ fn appends_beyond_the_active_segment_wait_and_go_on_when_there_is_room() {
         sent += 1;
     }
     let flushed = driver.writer.flushed_end();
-    // Nothing is tried before it is told to, and nothing is gained by trying on a full disk.
+    // The writer retries only when asked to, and a retry makes no progress while the disk is full.
     let operations = disk.operations();
     assert_eq!(driver.settle().unwrap(), []);
     assert_eq!(disk.operations(), operations);
@@ -100,7 +100,7 @@ fn appends_beyond_the_active_segment_wait_and_go_on_when_there_is_room() {
 #[test]
 fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
     let (disk, mut driver) = nearly_full(0);
-    // Others also take the room that the sealed segment gives back.
+    // Also take away the space that sealing the segment will free.
     disk.limit_room(Some(disk.used_room() - RESERVE / 2));
     roll_once(&mut driver);
     let why = driver.writer.why_full().map(StorageError::to_string);
@@ -110,7 +110,7 @@ fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
         offset: driver.index.segment_of(last).unwrap(),
         epoch: Epoch(1),
     };
-    // The active segment cannot go yet: there is no room for the next one.
+    // The active segment cannot be deleted yet, because there is no space for its replacement.
     let offset = driver.writer.flushed_end();
     driver
         .writer
@@ -134,7 +134,7 @@ fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
     let events = driver.settle().unwrap();
     assert_eq!(count(&events, LogEvent::DiskFull), 0);
     assert_eq!(driver.writer.flushed_end(), Offset(2));
-    // The old checkpoint's room was enough for it to be made again.
+    // Replacing the old checkpoint freed enough space to recreate the reserve file.
     assert!(disk.content(&file("space.reserve")).is_some());
     let opened = open(&disk.durable_only(), config(SEGMENT)).unwrap().opened;
     assert_eq!(opened.epochs, [(1, 0), (2, 1)]);
@@ -249,7 +249,7 @@ fn a_start_with_only_the_reserve_takes_a_small_segment() {
     roll_once(&mut driver);
     let end = driver.writer.flushed_end();
     drop(driver);
-    // Even what the cut of the active segment gives back is taken.
+    // Also take away the space that recovery frees by truncating the active segment.
     disk.limit_room(Some(disk.used_room() - SEGMENT));
     let opened = open(&disk, config(SEGMENT)).unwrap().opened;
     assert_eq!(opened.log_end, end);
@@ -265,7 +265,7 @@ fn a_start_without_room_names_the_bytes_and_leaves_the_log_as_it_is() {
     drop(driver);
     take_all_room(&disk);
     disk.remove(&file("space.reserve")).unwrap();
-    // Even what the cut of the active segment gives back is taken.
+    // Also take away the space that recovery frees by truncating the active segment.
     let kept = disk.used_room() - SEGMENT;
     disk.limit_room(Some(kept));
     let error = open(&disk, config(SEGMENT)).map(|_| ()).unwrap_err();
@@ -280,7 +280,8 @@ fn a_start_without_room_names_the_bytes_and_leaves_the_log_as_it_is() {
     assert_eq!(opened.log_end, batches);
 }
 
-/// At every operation of a run over the full disk and back, the power goes.
+/// Cuts the power at each operation of a workload in which the disk fills up and later regains
+/// space.
 #[test]
 fn a_crash_at_any_operation_on_a_full_disk_loses_nothing_that_was_flushed() {
     let mut rng = Rng(11);

@@ -1,4 +1,4 @@
-//! The repair of damage that a start finds, with the copy of another voter.
+//! Tests for repairing corruption found at startup with data from another voter.
 
 use crate::common::{Driver, all_files, config, dir, log_path, open};
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use quorate_storage::{
 
 const SEGMENT: u64 = 16 * 1024;
 
-/// A voter that has the records from `start` on, and perhaps a snapshot.
+/// A fake peer that serves records from offset `start`, and optionally a snapshot.
 struct Other {
     log: Driver<SimDisk>,
     start: Offset,
@@ -37,7 +37,7 @@ impl OtherCopies for Other {
     }
 }
 
-/// A killed log with `count` batches of this epoch. Five of them fill a segment.
+/// Creates a log with `count` batches in `epoch`, five per segment, and does not close it.
 fn log_of(epoch: i32, count: usize) -> Driver<SimDisk> {
     let mut driver = open(&SimDisk::new(), config(SEGMENT)).unwrap();
     driver.fill(epoch, count, 3_000);
@@ -52,7 +52,8 @@ fn other(epoch: i32, count: usize) -> Other {
     }
 }
 
-/// Starts as a node does. The error is what the last repair said.
+/// Opens the log, repairing it from `other` as a node does at startup. Returns the repair's outcome
+/// as the error if repair is refused.
 fn start(disk: &SimDisk, other: &mut Other) -> Result<Driver<SimDisk>, Mended> {
     for _ in 0..5 {
         match open(disk, config(SEGMENT)) {
@@ -123,7 +124,7 @@ fn records_that_the_others_have_removed_are_replaced_only_by_a_snapshot_that_cov
         other.snapshot = plan.run(&other.log.disk, &mut |_| true).unwrap();
         other
     };
-    // The damaged segment, the end of the snapshot, and the offsets of the log afterwards.
+    // Each case is (damaged segment, snapshot end, expected log start and end after repair).
     for (segment, end, expected) in [
         (5, 8, None),
         (5, 11, Some((10, 13))),

@@ -1,4 +1,5 @@
-//! Snapshots read little of the log, and are the same as if they had read all of it.
+//! Checks that creating a snapshot avoids unnecessary log reads, yet gives the same result as a
+//! full scan.
 
 use crate::common::{Driver, Rng, config, dir, open, stamped};
 use quorate_format::{
@@ -9,7 +10,7 @@ use quorate_raft::{Epoch, Instant, Offset, ReplicaKey};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{DerivedState, Outline, ProducerLimits, SnapshotInfo, SnapshotPlan};
 
-/// Between two points of the outline.
+/// The target number of log bytes between two in-memory checkpoints of the log's state.
 const INTERVAL: usize = 2000;
 
 struct Log {
@@ -18,7 +19,7 @@ struct Log {
     outline: Outline,
 }
 
-/// A snapshot, its file, and the work for it.
+/// A created snapshot, its file contents, and the amount of reading it took.
 struct Made {
     info: Option<SnapshotInfo>,
     content: Option<Vec<u8>>,
@@ -68,7 +69,7 @@ impl Log {
         SnapshotPlan::new(index, before, self.end(), policy, None, limits, 1 << 40)
     }
 
-    /// Runs the plan on a copy of the disk.
+    /// Builds the snapshot that `plan` describes on a copy of the disk.
     fn try_out(&self, plan: &SnapshotPlan) -> Made {
         let (disk, mut log_bytes) = (self.driver.disk.duplicate(), 0);
         let mut count = |bytes| {
@@ -84,7 +85,8 @@ impl Log {
         }
     }
 
-    /// Makes the snapshot with the outline, and compares it with one without.
+    /// Creates a snapshot from in-memory checkpoints, and asserts that it equals one created by
+    /// reading the log.
     fn make(&mut self, plan: SnapshotPlan) -> Made {
         let read = self.try_out(&plan);
         let made = self.try_out(&plan.with_outline(&self.outline));
@@ -146,7 +148,8 @@ fn retention_reads_only_from_the_last_point_of_the_outline_also_after_truncation
         let end = Offset(log.end().0 - rng.below(300) as i64);
         let plan = log.plan(before.as_ref(), Cleanup::Delete, -1);
         let made = log.make(plan.with_expired_end(end));
-        // Of about 120,000 bytes. Offsets of groups move the points apart.
+        // A full scan reads about 120,000 bytes. Consumer group offsets widen the spacing of the
+        // outline's points.
         assert!(made.log_bytes < 25_000, "{} bytes", made.log_bytes);
         before = made.info;
     }

@@ -1,4 +1,4 @@
-//! Reads below the flushed end, on the simulated and the real disk.
+//! Tests for reading flushed records, on both the simulated and the real disk.
 
 use crate::common;
 
@@ -27,7 +27,8 @@ fn read(driver: &Driver<SimDisk>, from: i64, max_bytes: usize, below: i64) -> Ve
         .collect()
 }
 
-/// Conformance 154.
+/// Conformance 154. A disk read returns whole batches up to its size limit, and returns the first
+/// batch even if it exceeds that limit.
 #[test]
 fn a_read_gives_whole_batches_from_the_offset_on() {
     let (driver, _) = three_segments();
@@ -172,7 +173,6 @@ fn the_index_stays_sparse_and_finds_every_batch() {
     assert!(again.read_all() == bytes_of(&written));
 }
 
-/// The same code on real files with O_DIRECT, through a stop, a kill and the offline tools.
 #[test]
 fn the_disk_is_read_once_for_each_plan() {
     let mut driver = open(&SimDisk::new(), config(1 << 20)).unwrap();
@@ -191,6 +191,7 @@ fn the_disk_is_read_once_for_each_plan() {
     }
 }
 
+/// Exercises real files with `O_DIRECT`, including a kill, a clean shutdown and the offline tools.
 #[test]
 fn a_log_on_real_files_is_written_read_verified_and_dumped() {
     let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();

@@ -1,5 +1,5 @@
-//! What recovery makes of damaged, torn and foreign directories: a torn group is cut, corruption is
-//! refused by name and nothing is changed.
+//! Tests for recovering torn, corrupt and Kafka-written logs. A torn write group is truncated.
+//! Corruption causes an error that identifies the file, and leaves the directory unchanged.
 
 use crate::common;
 
@@ -15,7 +15,8 @@ use std::path::Path;
 
 const SEGMENT: u64 = 64 * 1024;
 
-/// A disk whose process died with `batches` in its first, active segment.
+/// Creates a log that was not closed cleanly, with one flushed batch per entry of `sizes` in its
+/// first segment.
 fn crashed_with(sizes: &[usize]) -> (SimDisk, Vec<StampedBatch>) {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
@@ -41,7 +42,8 @@ fn assert_corrupt(disk: &SimDisk, what: &str) -> u64 {
     position
 }
 
-/// Opens, checks the batches, appends one and opens again with the same result.
+/// Asserts that the log recovers with exactly `batches`, and that a further append survives another
+/// restart.
 fn assert_opens_with(disk: &SimDisk, batches: &[StampedBatch], what: &str) {
     let mut driver = open(disk, config(SEGMENT)).unwrap_or_else(|error| panic!("{what}: {error}"));
     assert_same(&driver.read_all(), batches, what);
@@ -56,7 +58,7 @@ fn assert_opens_with(disk: &SimDisk, batches: &[StampedBatch], what: &str) {
     );
 }
 
-/// Without printing kilobytes of records.
+/// Asserts that the batches are equal, without printing kilobytes of records on failure.
 fn assert_same(found: &[Vec<u8>], expected: &[StampedBatch], what: &str) {
     let same = found == bytes_of(expected);
     assert!(
@@ -77,7 +79,7 @@ fn a_new_directory_becomes_an_empty_log() {
     assert_opens_with(&disk, &[], "empty");
 }
 
-/// The last batch zeroed from any byte on, which is how a write that did not finish looks.
+/// Simulates a torn write by zeroing a suffix of the last batch.
 #[test]
 fn a_last_batch_that_is_zero_from_any_byte_on_is_cut_off() {
     let (disk, batches) = crashed_with(&[700, 900, 5000]);
@@ -93,8 +95,8 @@ fn a_last_batch_that_is_zero_from_any_byte_on_is_cut_off() {
     assert_opens_with(&disk, &batches, "untouched");
 }
 
-/// Bytes that nobody wrote in the place of the last batch are no torn write: it may have been
-/// acknowledged.
+/// A torn write cannot produce garbage in the last batch. The batch may therefore have been
+/// acknowledged, and must not be truncated.
 #[test]
 fn garbage_in_the_last_batch_is_refused() {
     let (disk, _) = crashed_with(&[700, 900, 5000]);
@@ -124,8 +126,8 @@ fn docs_show_the_real_refusal_of_a_corrupt_log() {
     assert!(words.join(" ").contains(&text), "docs/log.md lacks: {text}");
 }
 
-/// Where no mark vouches for it, garbage was acknowledged by nobody: behind the newest group, and
-/// in the place of a group whose mark did not land.
+/// Checks that recovery truncates garbage past the last write whose recovery metadata reached the
+/// disk. Data there was never acknowledged.
 #[test]
 fn garbage_that_no_mark_vouches_for_is_cut_off() {
     let (disk, mut batches) = crashed_with(&[700, 900]);
@@ -150,7 +152,8 @@ fn garbage_that_no_mark_vouches_for_is_cut_off() {
     }
 }
 
-/// Starts on a damaged image: refused with the name of the file, and nothing is changed.
+/// Asserts that recovery fails with `EndLost`, names the segment with base offset `file`, and
+/// changes no files.
 fn assert_end_lost(image: &SimDisk, file: i64, what: &str) {
     let before = all_files(image, &dir());
     let error = open(image, config(SEGMENT)).map(|_| ()).unwrap_err();
@@ -202,7 +205,7 @@ fn a_killed_log_whose_last_segment_is_an_older_copy_is_refused_once_the_end_was_
     assert_end_lost(&image, 2, "the last segment is an older copy");
 }
 
-/// Release 0.2.0 has no note: what it left opens as it did there.
+/// Release 0.2.0 does not write `quorate-end.tmp`, and its logs must still open.
 #[test]
 fn a_log_without_a_note_opens_when_its_last_segment_is_sealed() {
     let (disk, batches) = crashed_with(&[700, 900]);
@@ -212,8 +215,8 @@ fn a_log_without_a_note_opens_when_its_last_segment_is_sealed() {
     assert!(disk.content(&dir().join("quorate-end.tmp")).is_some());
 }
 
-/// A file that is shorter than it was made is not the work of a crash, as its marks were
-/// flushed with its full length.
+/// Checks that recovery rejects a shortened active segment. A crash cannot cause this, because the
+/// file's full length was made durable before its first use.
 #[test]
 fn a_killed_log_whose_last_segment_is_cut_anywhere_is_refused() {
     let (disk, batches) = crashed_with(&[700, 900, 5000]);
@@ -222,7 +225,7 @@ fn a_killed_log_whose_last_segment_is_cut_anywhere_is_refused() {
         image.edit(&log_path(0), |bytes| bytes.truncate(1600 + length));
         assert_corrupt(&image, &format!("cut to {length}"));
     }
-    // At the end of the last batch nothing is missing, but nobody can know that.
+    // Truncating after the last batch loses no records, but recovery cannot know that.
     for end in [700, 1600, 6600] {
         let image = disk.duplicate();
         image.edit(&log_path(0), |bytes| bytes.truncate(end));
@@ -248,7 +251,7 @@ fn a_segment_that_is_full_to_the_last_byte_is_no_empty_one() {
     }
 }
 
-/// One group of sixteen batches, an inner block of the third missing.
+/// Writes sixteen batches as one write group, then overwrites a block inside the third batch.
 #[test]
 fn batches_behind_a_missing_block_of_the_same_group_are_dropped() {
     let disk = SimDisk::new();
@@ -282,12 +285,13 @@ fn batches_behind_a_missing_block_of_the_same_group_are_dropped() {
     }
 }
 
-/// Every subset of the sectors of an unflushed group and its mark.
+/// Checks recovery for every subset of an unflushed write's sectors that a crash could persist,
+/// including the sectors of its recovery metadata.
 #[test]
 fn any_part_of_an_unflushed_group_leaves_a_prefix_of_it() {
     let (disk, before) = crashed_with(&[700]);
     let mut driver = open(&disk.duplicate(), config(SEGMENT)).unwrap();
-    // A directory of its own per image, from the same start.
+    // Every image below is a separate copy of this log.
     let flushed: Vec<_> = [&before[..], &driver.fill(1, 1, 900)].concat();
     let old = driver.disk.content(&log_path(1)).unwrap();
     let group = [driver.append(1, 600, 1), driver.append(1, 2500, 2)];
@@ -318,11 +322,12 @@ fn any_part_of_an_unflushed_group_leaves_a_prefix_of_it() {
     }
 }
 
-/// A flipped bit anywhere in what was flushed is found, named, and nothing is touched.
+/// Recovery must detect a bit flip anywhere in flushed data, report its location, and change no
+/// files.
 #[test]
 fn a_flipped_bit_in_flushed_bytes_is_refused() {
     let (disk, _) = crashed_with(&[700, 900, 800, 600]);
-    // Not the magic-to-CRC part alone: offsets and epochs lie outside the CRC.
+    // Include the base offsets and epochs, which the batch CRC does not cover.
     for position in (0..3000).step_by(11) {
         let image = disk.duplicate();
         image.edit(&log_path(0), |bytes| bytes[position] ^= 0x10);
@@ -331,7 +336,7 @@ fn a_flipped_bit_in_flushed_bytes_is_refused() {
     }
 }
 
-/// Batches with a valid CRC in the wrong place.
+/// Moves whole batches to wrong positions, which leaves their CRCs valid.
 #[test]
 fn misplaced_batches_are_refused() {
     let (disk, _) = crashed_with(&[700, 700, 700, 700]);
@@ -423,7 +428,8 @@ fn an_epoch_that_quorum_state_does_not_know_is_refused() {
     assert!(open_log(disk, config(SEGMENT), Epoch(3)).is_ok());
 }
 
-/// One flipped bit is refused, or leaves an epoch that other voters accept.
+/// A bit flip in the stored epoch must either be rejected or yield an epoch that other voters
+/// accept.
 #[test]
 fn quorum_state_far_ahead_of_the_log_is_refused_unless_the_log_is_empty() {
     let empty = open_log(SimDisk::new(), config(SEGMENT), Epoch(3 + (1 << 30)));
@@ -458,11 +464,12 @@ fn quorum_state_far_ahead_of_the_log_is_refused_unless_the_log_is_empty() {
 fn an_epoch_outside_the_crc_must_be_what_the_checkpoint_says() {
     let (disk, _) = crashed_with(&[700, 700, 700]);
     disk.edit(&log_path(0), |bytes| bytes[1400 + 15] = 2);
-    // The last batch's group: its block is neither old nor new.
+    // This is the newest write group, but it is not torn: the block matches neither its old nor its
+    // new contents.
     assert_corrupt(&disk, "epoch changed");
 }
 
-/// Conformance 293.
+/// Conformance 293. A log stores its topic ID and cannot be opened with a different one.
 #[test]
 fn a_directory_of_another_topic_is_refused() {
     let (disk, _) = crashed_with(&[700]);
@@ -554,8 +561,8 @@ fn a_directory_written_by_kafka_is_taken_over() {
     assert_eq!(driver.index.flushed_end(), Offset(end.0 + 1));
 }
 
-/// Kafka does not flush before it responds and cuts its last segment at the first bad batch; there,
-/// and only there, so do we.
+/// Kafka does not flush before it responds, and truncates its last segment at the first bad batch.
+/// Quorate does the same only for a log written by Kafka.
 #[test]
 fn kafkas_last_segment_is_cut_at_its_first_bad_batch() {
     let disk = kafkas_directory();
@@ -568,7 +575,8 @@ fn kafkas_last_segment_is_cut_at_its_first_bad_batch() {
     assert!(disk.content(&log_path(0)).unwrap() == found);
 }
 
-/// Conformance 291.
+/// Conformance 291. A log that starts after offset 0 opens only if a complete snapshot covers the
+/// earlier records.
 #[test]
 fn a_log_that_begins_later_needs_a_snapshot() {
     let disk = SimDisk::new();
@@ -584,7 +592,7 @@ fn a_log_that_begins_later_needs_a_snapshot() {
             ..
         }
     ));
-    // Only a whole one counts, whatever it is called.
+    // A correctly named snapshot file is still rejected if it is incomplete.
     let path = dir().join("00000000000000000050-0000000001.checkpoint");
     let mut footer = snapshot_footer_batch(1);
     stamp(&mut footer, Offset(1), Epoch(1));
@@ -641,8 +649,8 @@ fn a_log_of_ours_without_its_first_segment_is_refused_whatever_snapshot_there_is
     }
 }
 
-/// A client's record that looks like a mark, at the end of a sealed segment, is a record: it cannot
-/// know the log's identity.
+/// Checks that recovery does not mistake a crafted record at the end of a sealed segment for its
+/// own metadata. Valid metadata contains the log's random ID, which clients do not know.
 #[test]
 fn a_record_that_looks_like_a_mark_makes_no_segment_active() {
     use quorate_format::{LogIdentity, Mark};

@@ -1,4 +1,4 @@
-//! A start after a kill reads the log from its recovery point on.
+//! Checks that recovery after a kill scans the log only from the segment of its recovery point.
 
 use crate::common::{config, open};
 use quorate_raft::Offset;
@@ -7,7 +7,7 @@ use quorate_storage::sim_disk::SimDisk;
 
 #[test]
 fn recovery_point_counts_at_each_place_in_its_segment() {
-    // A segment holds 11 batches. So the last point lies where the third segment begins later.
+    // A segment holds 11 batches, so the last case puts the recovery point on a segment boundary.
     for batches in 12..=22 {
         let disk = SimDisk::new();
         let mut driver = open(&disk, config(8192)).unwrap();

@@ -1,4 +1,4 @@
-//! Snapshots: what they hold, what becomes of the log, and what a crash leaves of both.
+//! Tests for snapshot contents, log trimming, and the crash safety of both.
 
 use crate::common::{Driver, Rng, all_files, config, dir, open};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use quorate_storage::{
 };
 use std::collections::BTreeMap;
 
-/// Key, value and offset of the newest record of each key.
+/// The value and offset of the newest record for each key.
 type State = BTreeMap<Vec<u8>, (Option<Vec<u8>>, i64)>;
 
 fn compact() -> CleanupPolicy {
@@ -26,7 +26,7 @@ fn compact() -> CleanupPolicy {
     }
 }
 
-/// Appends records of some keys, with deletions among them, and notes what they leave.
+/// Appends `count` batches of random updates and tombstones, and applies them to `state`.
 fn update(
     driver: &mut Driver<SimDisk>,
     state: &mut State,
@@ -84,7 +84,7 @@ fn make(
     made.unwrap().expect("there is something new")
 }
 
-/// All records of a snapshot below `below`, as a consumer gets them from offset 0 on.
+/// Reads a snapshot's records from offset 0 up to `below`, as a consumer would.
 fn read(disk: &SimDisk, snapshot: &SnapshotInfo, below: Offset) -> State {
     let mut state = State::new();
     let mut next = Offset(0);
@@ -114,7 +114,7 @@ fn without_tombstones(state: &State) -> State {
     live
 }
 
-/// Lets the log begin as late as the snapshot allows.
+/// Deletes the segments that `snapshot` makes redundant, and returns the new log start offset.
 fn trim(driver: &mut Driver<SimDisk>, snapshot: &SnapshotInfo) -> Offset {
     let offset = driver.index.segment_of(snapshot.id.offset).unwrap();
     let epoch = driver.index.epoch_before(offset).unwrap_or(Epoch(0));
@@ -148,7 +148,7 @@ fn snapshot_has_the_newest_record_of_each_key_at_its_own_offset() {
     let checkpoints = names.iter().filter(|name| name.ends_with(".checkpoint"));
     assert_eq!(checkpoints.count(), 1);
 
-    // A start finds both, after a kill and after a clean stop.
+    // The snapshot and the log survive both a kill and a clean shutdown.
     let start = driver.index.log_start();
     let log = driver.read_all();
     for _ in 0..2 {
@@ -176,7 +176,7 @@ fn deletions_stay_for_as_long_as_the_policy_says() {
     let live = without_tombstones(&state);
     assert!(live.len() < state.len());
     let first = make(&driver, None, compact(), 1000);
-    // Another key, so that there is something new.
+    // Each further snapshot needs a new record, so append one with an unrelated key.
     let more = |driver: &mut Driver<SimDisk>, key: u8| {
         let mut builder = BatchBuilder::new(driver.writer.appended_end(), Epoch(1));
         builder.push(NewRecord {
@@ -219,7 +219,7 @@ fn snapshot_ends_where_the_keys_do_not_fit_into_memory_any_more() {
     assert_eq!(read(&disk, &before.unwrap(), end), state);
 }
 
-/// Conformance 296.
+/// Conformance 296. Both `retention.bytes` and `retention.ms` cause old segments to be removed.
 #[test]
 fn old_segments_go_by_size_and_by_age() {
     let disk = SimDisk::new();
@@ -243,7 +243,7 @@ fn old_segments_go_by_size_and_by_age() {
     );
     let again = plan(&driver, Some(&snapshot), by_size, 10);
     assert_eq!(again.run(&disk, &mut |_| true).unwrap(), None);
-    // Timestamps are the numbers of the batches.
+    // Each batch's timestamp equals its index.
     let by_age = CleanupPolicy {
         retention_bytes: -1,
         retention_ms: 100,
@@ -275,7 +275,8 @@ fn old_segment_takes_no_newer_records_of_the_snapshot_with_it() {
     assert!(late.id.offset > snapshot.id.offset);
 }
 
-/// Conformance 290.
+/// Conformance 290. A downloaded snapshot replaces a shorter log, which then continues at the
+/// snapshot's end offset.
 #[test]
 fn log_that_a_snapshot_replaces_goes_on_behind_it() {
     let disk = SimDisk::new();
@@ -345,7 +346,7 @@ fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
         };
         assert!(pieces.any(is_refused), "byte {at} is sent");
         assert!(sound.starts_with(&records.run(&disk).unwrap_or_default()));
-        // The offset and the epoch of the header mean nothing.
+        // Skip the header batch's offset and epoch, which are unused.
         if (16..first + sound.len()).contains(&at) {
             let next = plan(&driver, Some(&snapshot), compact(), 10);
             assert!(next.run(&disk, &mut |_| true).is_err(), "byte {at}");
@@ -356,7 +357,8 @@ fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
     assert!(records.run(&disk).is_err(), "a file without its records");
 }
 
-/// Conformance 298.
+/// Conformance 298. A corrupt or truncated snapshot download is rejected. A log that depends on a
+/// truncated snapshot fails to open.
 #[test]
 fn damaged_snapshot_is_not_taken() {
     let disk = SimDisk::new();
@@ -386,7 +388,7 @@ fn damaged_snapshot_is_not_taken() {
             Err(DownloadError::Damaged(_))
         ));
     }
-    // A log whose beginning is gone does not start with a snapshot that is cut off.
+    // A trimmed log must fail to open if its snapshot is truncated.
     trim(&mut driver, &snapshot);
     let name = format!("{:020}-{:010}.checkpoint", snapshot.id.offset.0, 1);
     disk.edit(&dir().join(&name), |content| {
@@ -402,8 +404,8 @@ fn damaged_snapshot_is_not_taken() {
     assert_eq!(all_files(&disk, &dir()), files, "nothing was changed");
 }
 
-/// Every operation of a snapshot, a trim and a replacement is the last one once.
-/// Conformance 292.
+/// Conformance 292. No state is lost by a crash at any disk operation while creating a snapshot and
+/// then trimming or replacing the log.
 #[test]
 fn crash_at_any_operation_leaves_the_whole_state() {
     let mut rng = Rng(10);
@@ -446,7 +448,7 @@ fn crash_at_any_operation_leaves_the_whole_state() {
     }
 }
 
-/// The state from snapshot and log is that of the whole log.
+/// Asserts that replaying the snapshot and the remaining log yields `state`.
 fn check_state(driver: &Driver<SimDisk>, state: &State, at: u64) {
     let names = driver.disk.list(&dir()).unwrap();
     let newest = names.iter().rfind(|name| name.ends_with(".checkpoint"));

@@ -1,4 +1,5 @@
-//! What `verify` says of each kind of damage, on real files: which file, where, and in which words.
+//! Checks the file, position and message that `verify` reports for each kind of damage to real
+//! files.
 
 use crate::common;
 
@@ -9,7 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// A log of five segments and two epochs with all its small files, closed cleanly or not.
+/// Creates a log with five segments, two epochs, a snapshot and all state files. Closes it cleanly
+/// if `is_clean` is set.
 fn log(is_clean: bool) -> (TempDir, PathBuf) {
     let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let dir = home.path().join("topic-0");
@@ -49,7 +51,8 @@ fn a_sound_log_is_sound_closed_cleanly_or_not() {
     }
 }
 
-/// One kind of damage: the file, what is done to it, where the fault is, and words of the message.
+/// A test case: the file name, the edit to apply, the expected fault position, and the expected
+/// parts of the message.
 type Damage = (&'static str, fn(&mut Vec<u8>), u64, &'static [&'static str]);
 
 const SEGMENT: &str = "00000000000000000065.log";
@@ -138,7 +141,7 @@ const DAMAGE: &[Damage] = &[
     (
         "quorum-state",
         |b| {
-            // As Kafka writes it, without a checksum.
+            // Remove the checksum, to match the format that Kafka writes.
             b.truncate(b.iter().rposition(|byte| *byte == b',').unwrap());
             b.push(b'}');
             *b = replaced(b, "\"leaderEpoch\":2", "\"leaderEpoch\":1");
@@ -271,7 +274,7 @@ fn files_that_are_gone_are_missed() {
     }
 }
 
-/// After a crash the newest indexes may be missing: the next start writes them.
+/// The newest indexes may be missing after a crash, because recovery rebuilds them.
 #[test]
 fn indexes_that_a_crash_cut_off_are_no_fault_and_older_ones_are() {
     let (_home, dir) = log(false);
@@ -285,7 +288,7 @@ fn indexes_that_a_crash_cut_off_are_no_fault_and_older_ones_are() {
     );
 }
 
-/// Nor after a clean stop that found no room for them.
+/// The newest indexes may be missing after a clean shutdown on a full disk.
 #[test]
 fn indexes_that_a_full_disk_did_not_take_are_no_fault() {
     let (_home, dir) = log(true);

@@ -1,5 +1,5 @@
-//! A log whose records name the voters: they are known when it is opened, after a clean stop and
-//! after a crash, and a release that does not know such records refuses it.
+//! Tests for voter sets stored in the log. They must be recovered after a clean shutdown or a
+//! crash, and the identity file must flag them so that releases without support reject the log.
 
 use crate::common::{Driver, config, dir, open, stamped};
 use quorate_format::{
@@ -30,7 +30,7 @@ fn name_voters(driver: &mut Driver<SimDisk>, epoch: i32, ids: &[NodeId]) {
     driver.writer.append(stamped(batch));
 }
 
-/// Each set's offset and voters, as a start finds them.
+/// Recovers a copy of the log and returns the offset and node ids of each voter set.
 fn found(disk: &SimDisk) -> Vec<(i64, Vec<NodeId>)> {
     let opened = open_log(disk.duplicate(), config(SEGMENT), Epoch(9)).unwrap();
     let sets = opened.voters.iter().map(|set| {
@@ -83,7 +83,8 @@ fn voters_of_a_torn_batch_with_a_wrong_offset_do_not_count() {
         let at = bytes.windows(last.len()).position(|one| one == &last[..]);
         (disk, at.unwrap())
     };
-    // The offset ends a sector that was not written. The checksum does not cover it.
+    // Put the batch's base offset, which the CRC does not cover, at the end of a sector whose write
+    // is lost.
     let (disk, at) = write(200 + 504 - write(200).1);
     assert_eq!(at, 504);
     disk.edit(&segment, |bytes| bytes[at..512].fill(0));

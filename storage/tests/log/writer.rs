@@ -1,5 +1,4 @@
-//! The log writer: what becomes a group, in which order things reach the disk, and what is
-//! reported.
+//! Tests for the log writer: how it forms write groups, orders disk I/O and reports events.
 
 use crate::common;
 
@@ -24,7 +23,7 @@ fn flushed_ends(events: &[LogEvent]) -> Vec<i64> {
     events.iter().filter_map(end).collect()
 }
 
-/// Puts one group in flight and leaves it there.
+/// Creates a log with one flushed batch and one write group in flight.
 fn with_group_in_flight() -> common::Driver<SimDisk> {
     let mut driver = new_log();
     driver.fill(1, 1, 700);
@@ -53,7 +52,8 @@ fn what_is_appended_while_a_group_is_in_flight_becomes_one_group() {
     assert_eq!((stats.bytes, driver.writer.unflushed_bytes()), (7000, 0));
 }
 
-/// As more batches share its flush, a group waits for the one before as long as it can grow.
+/// A write group that is not full waits for the previous flush, so that more batches can share its
+/// fsync.
 #[test]
 fn a_full_group_is_written_while_one_is_flushed_and_a_smaller_one_waits() {
     let groups = |driver: &mut common::Driver<SimDisk>| {
@@ -93,7 +93,7 @@ fn a_group_is_bounded_and_a_larger_batch_goes_alone() {
         driver.append(1, size, 1);
     }
     let events = driver.settle().unwrap();
-    // 8 KiB to a group: two of 3000 bytes, the third alone, the large one alone.
+    // With a limit of 8 KiB, two 3000-byte batches share a group. The other batches get one each.
     assert_eq!(flushed_ends(&events), [2, 4, 5, 6, 7]);
 }
 
@@ -102,7 +102,7 @@ fn what_was_copied_ahead_and_then_cut_off_is_never_written() {
     for end in 2..6 {
         let mut driver = with_group_in_flight();
         let copied: Vec<_> = (0..4).map(|tag| driver.append(1, 700, 10 + tag)).collect();
-        // Copies them behind the group in flight.
+        // This copies the batches into the next write group's buffer.
         driver.start();
         driver.truncate(end, 1);
         let kept = &copied[..(end - 2) as usize];
@@ -175,7 +175,7 @@ fn a_new_epoch_is_in_the_checkpoint_before_its_first_batch_is_written() {
     assert_eq!(driver.index.flushed_end(), Offset(2));
 }
 
-/// A later flush would succeed and say nothing about what the failed one lost.
+/// A failed fsync must not be retried, because the retry could succeed although the data was lost.
 #[test]
 fn a_failed_flush_is_final() {
     let mut driver = with_group_in_flight();
@@ -278,7 +278,8 @@ fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
     assert!(found.read_all() == bytes_of(&expected));
 }
 
-/// Conformance 294.
+/// Conformance 294. A batch of the maximum size survives a restart, and is dropped if its write was
+/// torn.
 #[test]
 fn the_largest_batch_is_written_flushed_and_recovered() {
     let usual = LogConfig {
@@ -425,7 +426,7 @@ fn preparation_goes_on_beside_groups_in_steps() {
     let mut driver = open(&disk, config(1 << 20)).unwrap();
     let (mut steps, mut appends) = (0, 0);
     while appends < 90 {
-        // As the log fills, and no faster.
+        // Preallocation is paced by the rate at which the log fills.
         assert!(!driver.writer.has_spare() || appends > 40);
         appends += 1;
         driver.append(1, 10_000, 7);
@@ -447,7 +448,8 @@ fn preparation_goes_on_beside_groups_in_steps() {
     assert!(disk.content(&dir().join("segment.spare")).is_some());
 }
 
-/// A cut makes a new segment, and the quorum may wait for it.
+/// Checks that preallocation runs unthrottled while a truncation waits for the new segment, because
+/// that wait may block the quorum.
 #[test]
 fn a_segment_that_is_needed_is_prepared_at_once() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
@@ -468,8 +470,8 @@ fn a_segment_that_is_needed_is_prepared_at_once() {
     assert!(steps <= 10, "{steps} steps of preparation");
 }
 
-/// A write that makes its file longer, or goes to blocks that were never written, makes each flush
-/// a commit of the file system's journal. So an active segment has its full length from the start.
+/// Extending a file or writing to never-written blocks makes fsync commit the file system's
+/// journal. An active segment therefore has its full length from the start.
 #[test]
 fn no_group_makes_its_file_longer_in_any_segment() {
     let active_bytes = |disk: &SimDisk| {
@@ -497,7 +499,7 @@ fn no_group_makes_its_file_longer_in_any_segment() {
     assert!(driver.writer.stats().rolls > 0);
 }
 
-/// Conformance 283.
+/// Conformance 283. Appending a batch that does not start at the log end offset panics.
 #[test]
 #[should_panic(expected = "base offset of an append")]
 fn a_gap_between_appends_is_our_own_mistake() {
@@ -515,7 +517,7 @@ fn opening_needs_no_more_than_the_disk() {
     );
 }
 
-/// Appends one group, and returns the bytes of zeros that the spare then gets.
+/// Appends one write group and returns how many bytes of the spare segment are then zero-filled.
 fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
     driver.append(1, bytes, bytes as u64);
     let mut zeros = 0;
@@ -558,7 +560,8 @@ fn zeros_that_yield_stay_just_ahead_of_the_log() {
     assert!((4_000_000..5_000_000).contains(&zeros), "{zeros} bytes");
 }
 
-/// Buffers are used again without being cleared as a whole.
+/// Write buffers are reused without being fully cleared, so stale bytes could leak into a later
+/// group.
 #[test]
 fn each_group_has_only_zeros_after_its_end_and_a_whole_mark() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();

@@ -9,7 +9,7 @@ use std::io::Write;
 
 const LIMIT: u64 = 1024 * 1024;
 const CODECS: [i16; 4] = [1, 2, 3, 4];
-/// Behind the four of Kafka's attribute bits: snappy in one bare block.
+/// A test-only codec ID for a single unframed Snappy block.
 const BARE_SNAPPY: i16 = 12;
 
 fn plain(values: &[&[u8]]) -> Vec<u8> {
@@ -20,7 +20,7 @@ fn plain(values: &[&[u8]]) -> Vec<u8> {
     builder.build()
 }
 
-/// `batch` with `records` in place of its own, and a CRC that is right.
+/// Returns a copy of `batch` with its codec and records replaced and its CRC recomputed.
 fn with_records(batch: &[u8], codec: i16, records: &[u8]) -> Vec<u8> {
     let mut batch = [&batch[..BATCH_HEADER_BYTES], records].concat();
     let length = i32::try_from(batch.len() - 12).unwrap();

@@ -3,12 +3,14 @@
 use super::CRC_AT;
 use crate::crc::{Zeros, crc32c};
 
-/// The mark of a group of one or two blocks has only zeros from here on.
+/// The content length up to which the CRC takes a fast path that skips the zero padding. The
+/// recovery metadata of a one- or two-block write fits in this length.
 const SHORT_BYTES: usize = 128;
 
 static REST: Zeros = Zeros::new(CRC_AT - SHORT_BYTES);
 
-/// Writes the checksum of a block that has only zeros from `used` on.
+/// Writes the CRC of `block` into its last four bytes. The bytes between `used` and the CRC must be
+/// zero.
 pub(super) fn seal(block: &mut [u8], used: usize) {
     let crc = if used <= SHORT_BYTES {
         !REST.after(!crc32c(&block[..SHORT_BYTES]))

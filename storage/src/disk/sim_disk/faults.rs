@@ -1,51 +1,50 @@
-//! What a [`super::SimDisk`] can be told to do wrong. Never by itself: every fault is asked for.
+//! Faults that can be injected into a [`super::SimDisk`]. None occurs unless requested.
 
 use std::io;
 use std::path::PathBuf;
 
-/// What becomes of one write.
+/// A fault injected into one write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteFault {
-    /// It fails and has no effect.
+    /// The write fails and has no effect.
     Fails(io::ErrorKind),
-    /// It takes this many bytes at most, and says so.
+    /// The write is short, accepting at most this many bytes.
     Short(usize),
-    /// It is said to be done and has no effect.
+    /// The write reports success but has no effect.
     Lost,
-    /// It is said to be done and lands at byte `at` of the file `path`, durably, as far as that
-    /// file goes.
+    /// The write reports success but durably lands at another location, without extending that
+    /// file.
     Misdirected {
-        /// A file that exists.
+        /// The existing file that receives the data.
         path: PathBuf,
-        /// Byte of that file.
+        /// The position at which the data lands.
         at: u64,
     },
 }
 
-/// What becomes of one flush.
+/// A fault injected into one flush.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FlushFault {
-    /// It fails. What it should have covered stays in doubt: no later flush makes it durable, and
-    /// a crash may keep it.
+    /// The flush fails. Later flushes do not make its data durable, but a crash may still keep it.
     InDoubt,
-    /// It fails, and what it should have covered is gone, for readers as well.
+    /// The flush fails and its data is discarded, even for readers.
     Gone,
-    /// It is said to be done and has no effect: the disk does not do what D1 asks for.
+    /// The flush reports success but makes nothing durable.
     Lost,
 }
 
-/// The faults that wait for their turn.
+/// The injected faults that have not fired yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Faults {
     pub(super) flush: Option<(u64, FlushFault)>,
     pub(super) write: Option<(u64, WriteFault)>,
     pub(super) read: Option<(u64, io::ErrorKind)>,
-    /// Bytes that the disk has room for; no bound if `None`.
+    /// The disk's capacity in bytes, or `None` if unlimited.
     pub(super) room: Option<u64>,
 }
 
 impl Faults {
-    /// Those that wait for an operation are forgotten; a full disk stays full.
+    /// Clears pending faults but keeps the capacity limit.
     pub(super) fn forget(&mut self) {
         *self = Self {
             room: self.room,
@@ -54,7 +53,7 @@ impl Faults {
     }
 }
 
-/// The fault that waits for operation `number`, which is no longer armed then.
+/// Takes the armed fault if it is scheduled for operation `number`.
 pub(super) fn take<T>(armed: &mut Option<(u64, T)>, number: u64) -> Option<T> {
     armed
         .take_if(|(nth, _)| *nth == number)

@@ -12,7 +12,7 @@ static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 /// Content of a file.
 #[derive(Clone, Default)]
 pub(super) struct Image {
-    /// Each whole. Behind the end of the file there are zeros.
+    /// The content in full blocks, zero-padded past the end of the file.
     blocks: Arc<Vec<Bytes>>,
     len: usize,
 }
@@ -35,7 +35,7 @@ impl Image {
         content
     }
 
-    /// Fills `buf` with what stands from byte `at` on: all of it must be there.
+    /// Fills `buf` from position `at`. The range must be within the file.
     pub(super) fn read(&self, at: usize, buf: &mut [u8]) {
         let end = at + buf.len();
         for part in cut(at, end, BLOCK_BYTES) {
@@ -45,7 +45,7 @@ impl Image {
         }
     }
 
-    /// Puts `data` at byte `at`, as far as the file goes.
+    /// Writes `data` at position `at`, dropping any bytes past the end of the file.
     pub(super) fn write(&mut self, at: usize, data: &Bytes) {
         let end = (at + data.len()).min(self.len);
         let blocks = Arc::make_mut(&mut self.blocks);
@@ -63,7 +63,7 @@ impl Image {
         }
     }
 
-    /// Changes bits of a byte, if it is there.
+    /// XORs the byte at `position` with `mask`. Does nothing past the end of the file.
     pub(super) fn flip(&mut self, position: usize, mask: u8) {
         if position < self.len {
             let mut byte = [0];
@@ -72,7 +72,7 @@ impl Image {
         }
     }
 
-    /// What the file gains is zeros.
+    /// Truncates the file or extends it with zeros.
     pub(super) fn resize(&mut self, len: usize) {
         let blocks = Arc::make_mut(&mut self.blocks);
         blocks.resize(len.div_ceil(BLOCK_BYTES), Bytes::from_static(&ZEROS));
@@ -85,7 +85,7 @@ impl Image {
         self.len = len;
     }
 
-    /// Whether it has other bytes than `data` at `at`, as far as the file goes.
+    /// Returns whether writing `data` at `at` would change existing bytes.
     pub(super) fn differs(&self, at: usize, data: &[u8]) -> bool {
         let end = (at + data.len()).min(self.len);
         cut(at, end, BLOCK_BYTES)
@@ -98,7 +98,7 @@ impl Image {
     }
 }
 
-/// The bytes from `start` to `end`, cut where units of the disk end.
+/// Splits `start..end` at multiples of `unit`.
 pub(super) fn cut(start: usize, end: usize, unit: usize) -> impl Iterator<Item = Range<usize>> {
     let mut from = start;
     std::iter::from_fn(move || {

@@ -37,15 +37,15 @@ pub(super) struct Inode {
 #[derive(Clone)]
 pub(super) struct Change {
     pub(super) kind: ChangeKind,
-    /// Readers see it. Not so if the disk stopped at it: only a crash may show it then.
+    /// Whether readers see the change. An interrupted change can appear only after a crash.
     pub(super) is_done: bool,
-    /// A flush of it failed.
+    /// Whether a flush of this change has failed.
     pub(super) is_doomed: bool,
 }
 
 #[derive(Clone)]
 pub(super) enum ChangeKind {
-    /// Has its effect as far as the file goes: what makes a file longer is a change of its own.
+    /// A write within the file's length. Growth is a separate `SetLen` change.
     Write {
         at: usize,
         data: Bytes,
@@ -79,14 +79,14 @@ impl State {
         Ok(())
     }
 
-    /// Counts a change. `Ok(true)`: it is done; `Ok(false)`: the crash interrupts it.
+    /// Counts a mutating operation. Returns `false` if the scheduled crash interrupts it.
     pub(super) fn begin_change(&mut self) -> io::Result<bool> {
         self.check_alive()?;
         self.operations += 1;
         Ok(!self.is_crashed())
     }
 
-    /// Counts a flush, and says what goes wrong with it.
+    /// Counts a flush and returns the fault injected into it, if any.
     pub(super) fn begin_flush(&mut self) -> io::Result<Option<FlushFault>> {
         self.flushes += 1;
         if !self.begin_change()? {
@@ -115,7 +115,7 @@ impl State {
         dirs.flat_map(|dir| dir.live.values().copied()).collect()
     }
 
-    /// Whether `more` bytes find room, beside what the files have by now.
+    /// Fails with `StorageFull` unless `more` additional bytes fit.
     pub(super) fn check_room(&self, more: usize) -> io::Result<()> {
         let Some(room) = self.faults.room else {
             return Ok(());
@@ -220,7 +220,7 @@ impl Inode {
         });
     }
 
-    /// Blocks that were written whole can be read again.
+    /// Makes fully overwritten blocks readable again.
     fn heal(&mut self, kind: &ChangeKind) {
         let ChangeKind::Write { at, data } = kind else {
             return;
@@ -251,14 +251,14 @@ impl Inode {
         self.pending = doomed;
     }
 
-    /// A flush failed and left everything in doubt.
+    /// Marks pending writes as having failed to flush, so that later flushes skip them.
     pub(super) fn doom(&mut self) {
         for change in &mut self.pending {
             change.is_doomed = !change.kind.is_resize();
         }
     }
 
-    /// A flush failed and everything that it should have covered is gone.
+    /// Discards pending writes after a failed flush.
     pub(super) fn lose(&mut self) {
         self.pending.retain(|change| change.kind.is_resize());
         self.live = self.durable.clone();
@@ -296,8 +296,7 @@ impl Inode {
 }
 
 impl Change {
-    /// The parts of a write that can still land once `newer` is durable: those that it did neither
-    /// write over nor cut off.
+    /// Returns the parts of this write that `newer` neither overwrites nor truncates.
     fn outside(self, newer: &ChangeKind) -> Vec<Self> {
         let ChangeKind::Write { at, data } = &self.kind else {
             return vec![self];
@@ -341,7 +340,7 @@ impl ChangeKind {
     }
 }
 
-/// A write cut into the parts that a crash keeps or loses as a whole.
+/// Splits a write into sectors, which a crash keeps or loses atomically.
 fn sectors(at: usize, data: &Bytes, sector_bytes: usize) -> impl Iterator<Item = ChangeKind> {
     cut(at, at + data.len(), sector_bytes).map(move |part| ChangeKind::Write {
         at: part.start,

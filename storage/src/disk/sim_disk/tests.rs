@@ -1,4 +1,4 @@
-//! The simulated disk keeps what it must and loses what it may.
+//! Tests for the simulated disk's crash semantics and fault injection.
 
 use super::*;
 
@@ -6,7 +6,7 @@ fn dir() -> &'static Path {
     Path::new("/d")
 }
 
-/// A disk with one durable file of two blocks of ones.
+/// Creates a disk with one durable file of two blocks, in which every byte is 1.
 fn disk_with_file() -> (SimDisk, SimFile) {
     let disk = SimDisk::new();
     disk.create_dir_all(dir()).unwrap();
@@ -69,8 +69,8 @@ fn a_failed_flush_is_never_made_good_by_a_later_one() {
     assert_eq!(durable.content(&dir().join("f")).unwrap()[0], 1);
 }
 
-/// A node whose flush failed starts again on the same disk, writes the doubtful bytes once
-/// more, cuts the file and flushes. What was in doubt must not come back over that.
+/// After a failed flush, a restarted node rewrites the affected bytes, truncates the file and
+/// flushes again. A later crash must not bring back the overwritten or truncated data.
 #[test]
 fn what_stands_over_a_failed_flush_or_was_cut_off_since_stays_as_it_is() {
     for seed in 0..50 {
@@ -129,7 +129,8 @@ fn a_write_that_makes_its_file_longer_is_lost_with_the_new_length() {
     }
 }
 
-/// Names in the directory after each response to whether the first of two removals is kept.
+/// Removes two files, crashes, and returns the remaining names. `keeps_first` decides whether the
+/// first removal persists. The second persists whenever the ordering in `entries` allows it.
 fn names_after(entries: EntryOrder, keeps_first: bool) -> Vec<String> {
     let disk = SimDisk::new();
     disk.create_dir_all(dir()).unwrap();

@@ -1,31 +1,33 @@
-//! How many bytes of the log are records of consumer groups, or refusals. Limits for data leave
-//! them out.
+//! Counts the log bytes used by consumer group and refusal records, which data size limits exclude.
 
 use bytes::{Buf, BufMut};
 use quorate_raft::Offset;
 use std::sync::Arc;
 
-/// Bytes of such records between two new marks.
+/// The minimum number of counted bytes between two samples.
 const STEP_BYTES: u64 = 4096;
 
-/// Two marks may be this part of the later bytes apart. So older marks become rarer.
+/// The inverse of the tolerated relative error of a byte count: 50 means 2%. A constant relative
+/// error allows older samples to be further apart.
 const PRECISION: u64 = 50;
 
-/// Beyond so many marks the oldest ones go. 100 TB of such records need fewer.
+/// The maximum number of samples, which is enough for 100 TB. The oldest are dropped first.
 const MARKS_MAX: usize = 2560;
 
-/// Between two attempts to drop marks.
+/// The interval, in samples, at which redundant samples are removed.
 const THIN_EVERY: usize = 128;
 
-/// The bytes of all such records so far, and of those before some offsets.
+/// A running total of the log bytes used by bookkeeping records (consumer group state and batch
+/// rejections), sampled by offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupBytes {
     total: u64,
-    /// The offset of a record and the bytes before it, ascending.
+    /// Samples of an offset and the bytes counted before it, in offset order.
     marks: Arc<Vec<(Offset, u64)>>,
 }
 
-/// Drops each mark whose neighbours are close enough to each other. The first and the last stay.
+/// Removes each sample whose two neighbours are close enough to give the required precision. If too
+/// many samples remain, drops the oldest.
 fn thin(marks: &mut Vec<(Offset, u64)>, total: u64) {
     let mut kept = 1;
     for at in 1..marks.len() {
@@ -54,7 +56,7 @@ impl GroupBytes {
         self.total += bytes as u64;
     }
 
-    /// The bytes from `start` on. It leaves out those before the next mark.
+    /// Returns a lower bound on the bytes counted at or after `start`.
     pub(crate) fn from(&self, start: Offset) -> u64 {
         let next = self.marks.partition_point(|(offset, _)| *offset < start);
         self.marks
@@ -62,7 +64,7 @@ impl GroupBytes {
             .map_or(0, |(_, before)| self.total - before)
     }
 
-    /// The memory that `earlier` does not share, in bytes.
+    /// Returns the bytes of memory not shared with the clone `earlier`.
     pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
         match Arc::ptr_eq(&self.marks, &earlier.marks) {
             true => 0,

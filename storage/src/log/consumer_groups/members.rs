@@ -1,11 +1,11 @@
-//! The members of each consumer group, as the log says them up to some offset.
+//! Consumer group membership derived from the log.
 
 use bytes::Bytes;
 use quorate_format::{put_group_members, take_group_members};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Stored bytes of a group besides its name and its members.
+/// The encoding overhead per group, excluding its name and members.
 const ENTRY_BYTES: usize = 6;
 
 /// The members of all consumer groups. Copies share their memory until one changes.
@@ -24,27 +24,28 @@ fn stored_bytes(group: &str, members: &[u8]) -> usize {
 }
 
 impl GroupMembers {
-    /// The space for all groups: what producers and offsets leave of a snapshot's first batch.
+    /// The maximum encoded size of all groups' members. They must fit in a snapshot's first batch,
+    /// together with producer state and committed offsets.
     pub const BYTES_MAX: usize = 768 << 10;
 
-    /// The members of `group`; empty if it has none.
+    /// Returns the encoded members of `group`, or an empty slice.
     #[must_use]
     pub fn get(&self, group: &str) -> &[u8] {
         self.groups.get(group).map_or(&[], |members| members)
     }
 
-    /// All groups with members, sorted by name.
+    /// Returns all groups with members, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &Bytes)> {
         self.groups.iter()
     }
 
-    /// The space that they take.
+    /// Returns the encoded size of all groups.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The space that they would take with these members of `group`.
+    /// Returns what the total encoded size would be if `group` had `members`.
     #[must_use]
     pub fn bytes_with(&self, group: &str, members: &[u8]) -> usize {
         self.bytes - stored_bytes(group, self.get(group)) + stored_bytes(group, members)

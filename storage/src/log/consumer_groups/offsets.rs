@@ -1,10 +1,10 @@
-//! The committed offset of each consumer group, as the log says it up to some offset.
+//! Committed consumer group offsets derived from the log.
 
 use quorate_format::{CommittedOffset, put_group_offset, take_group_offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Stored bytes of a group besides its two texts.
+/// The encoding overhead per group, excluding its name and metadata.
 const ENTRY_BYTES: usize = 25;
 
 /// The committed offsets of all consumer groups. Copies share their memory until one changes.
@@ -21,28 +21,29 @@ fn stored_bytes(group: &str, offset: Option<&CommittedOffset>) -> usize {
 }
 
 impl GroupOffsets {
-    /// The space for all groups. They share the first batch of a snapshot with the producers.
+    /// The maximum encoded size of all committed offsets. They must fit in a snapshot's first
+    /// batch, together with producer state.
     pub const BYTES_MAX: usize = 1 << 20;
 
-    /// The offset of `group`.
+    /// Returns the committed offset of `group`.
     #[must_use]
     pub fn get(&self, group: &str) -> Option<&CommittedOffset> {
         self.groups.get(group)
     }
 
-    /// All groups, sorted by name.
+    /// Returns all groups, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &CommittedOffset)> {
         self.groups.iter()
     }
 
-    /// The space that all groups take.
+    /// Returns the encoded size of all offsets.
     #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether all groups stay within [`Self::BYTES_MAX`] if `group` commits `offset`.
+    /// Returns whether all groups stay within [`Self::BYTES_MAX`] if `group` commits `offset`.
     #[must_use]
     pub fn fits(&self, group: &str, offset: &CommittedOffset) -> bool {
         self.bytes_with(group, Some(offset)) <= Self::BYTES_MAX

@@ -48,30 +48,31 @@ use std::sync::Arc;
 
 const VERSION: i16 = 0;
 
-/// Longest file that is read. The largest `producer.ids.max` needs 1.7 GB.
+/// The maximum accepted size of the `quorate-producers` file. With the largest `producer.ids.max`,
+/// the file reaches 1.7 GB.
 pub(crate) const PRODUCERS_FILE_BYTES_MAX: usize = 1 << 31;
 
-/// Producers in a snapshot of the log, at most. They take 99 bytes each, and a batch holds 8 MiB.
+/// The maximum number of producers in a snapshot. Each takes 99 bytes of an 8 MiB batch.
 const IN_SNAPSHOT_MAX: usize = 65_536;
 
-/// The derived state at one offset, to be stored. The thread that writes the file encodes it,
-/// because that takes long for many producers.
+/// A copy of the [`DerivedState`] at one offset, ready to be persisted. Encoding is left to the
+/// thread that writes the file, because it is slow with many producers.
 #[derive(Clone, Debug)]
 pub struct StateAt {
-    /// End of the log that it was taken at (exclusive).
+    /// The log end offset (exclusive) at which the state was captured.
     pub(crate) end: Offset,
     states: Arc<DerivedState>,
 }
 
 impl StateAt {
-    /// As [`DerivedState::snapshot`], without a copy.
+    /// Wraps an already shared state, avoiding the clone in [`DerivedState::snapshot`].
     #[doc(hidden)]
     #[must_use]
     pub fn shared(states: Arc<DerivedState>, end: Offset) -> Self {
         Self { end, states }
     }
 
-    /// The file's content.
+    /// Serializes the state for storage.
     pub(crate) fn encode(&self) -> Vec<u8> {
         self.states.encode(self.end)
     }
@@ -86,7 +87,7 @@ impl PartialEq for StateAt {
 impl Eq for StateAt {}
 
 impl DerivedState {
-    /// The states for a file, taken when the log ended at `end` (exclusive). Ages are not kept.
+    /// Captures the state at log end offset `end` for storage. Producer idle times are not stored.
     #[must_use]
     pub fn snapshot(&self, end: Offset) -> StateAt {
         StateAt::shared(Arc::new(self.clone()), end)
@@ -96,7 +97,7 @@ impl DerivedState {
         self.encode_newest(end, usize::MAX)
     }
 
-    /// The same with the `count` producers that wrote last.
+    /// Serializes the state with only the `count` most recently active producers.
     fn encode_newest(&self, end: Offset, count: usize) -> Vec<u8> {
         let mut content = vec![0; 4];
         content.put_i16(VERSION);
@@ -126,13 +127,13 @@ impl DerivedState {
         join_states(&content, &second)
     }
 
-    /// The same, with no more producers than a snapshot of the log has room for: those that wrote
-    /// last. A refusal takes the room of one producer.
+    /// Serializes the state for a snapshot, keeping only as many of the most recently active
+    /// producers as fit. Each stored batch rejection takes the space of one producer.
     pub(crate) fn snapshot_newest(&self, end: Offset) -> Vec<u8> {
         self.encode_newest(end, IN_SNAPSHOT_MAX - self.refusals.count())
     }
 
-    /// The parts of a backup that each reader of the log may see, as bytes.
+    /// Serializes, for a backup, the parts of the state that any reader of the log may see.
     #[doc(hidden)]
     #[must_use]
     pub fn for_backup(&self) -> Vec<u8> {
@@ -149,15 +150,15 @@ impl DerivedState {
         .encode(Offset(0))
     }
 
-    /// Reads the bytes of [`Self::for_backup`].
+    /// Decodes a state that was serialized by [`Self::for_backup`].
     #[doc(hidden)]
     #[must_use]
     pub fn of_backup(content: &[u8]) -> Option<Self> {
         Self::restore(ProducerLimits::default(), Offset(0), content)
     }
 
-    /// As [`Self::restore`], but `None` for a file of release 0.2.0. That lacks the members of
-    /// groups, which the log has.
+    /// Deserializes like [`Self::restore`], but rejects files from release 0.2.0, which lack group
+    /// members.
     pub(crate) fn restore_whole(
         limits: ProducerLimits,
         end: Offset,
@@ -168,7 +169,7 @@ impl DerivedState {
             .and(Self::restore(limits, end, content))
     }
 
-    /// The states in a file's content; `None` unless it is whole and was taken at `end`.
+    /// Deserializes a state. Returns `None` if it is corrupt or was not captured at `end`.
     pub(crate) fn restore(limits: ProducerLimits, end: Offset, content: &[u8]) -> Option<Self> {
         let (mut rest, second) = split_states(content);
         if rest.try_get_u32().ok()? != crc32c(rest)

@@ -1,17 +1,17 @@
-//! Where each epoch begins, as the checkpoint on the disk says it.
+//! The writer's in-memory copy of the leader epoch checkpoint.
 
 use quorate_raft::{Epoch, EpochStart, Offset, epochs_from};
 
 #[derive(Debug)]
 pub(super) struct Epochs {
     starts: Vec<EpochStart>,
-    /// The checkpoint on disk has epochs that were cut off. It is to be written before any batch:
-    /// after a crash, a batch at an offset where another epoch began would look corrupt.
+    /// Whether the checkpoint on disk still lists removed epochs. It must be rewritten before the
+    /// next batch, or recovery could mistake that batch's epoch for corruption.
     is_stale: bool,
 }
 
 impl Epochs {
-    /// The checkpoint has these.
+    /// Creates the list from entries that are already on disk.
     pub(super) fn stored(starts: Vec<EpochStart>) -> Self {
         assert!(
             starts.is_sorted_by(|one, next| one.epoch < next.epoch),
@@ -35,12 +35,12 @@ impl Epochs {
         self.starts.last().map(|last| last.epoch)
     }
 
-    /// Whether the checkpoint says where `epoch` begins.
+    /// Returns whether the last recorded leader epoch is at least `epoch`.
     pub(super) fn knows(&self, epoch: Epoch) -> bool {
         self.last() >= Some(epoch)
     }
 
-    /// The epoch of the record before `end`.
+    /// Returns the epoch of the record before `end`.
     pub(super) fn before(&self, end: Offset) -> Option<Epoch> {
         Some(
             self.starts
@@ -56,7 +56,7 @@ impl Epochs {
         self.is_stale |= self.starts.len() < known;
     }
 
-    /// The log has only the records in `start..end`.
+    /// Keeps only the epochs of the records in `start..end`.
     pub(super) fn trim(&mut self, start: Offset, end: Offset, must_rewrite: bool) {
         self.starts = epochs_from(&self.starts, start, end);
         self.is_stale |= must_rewrite;

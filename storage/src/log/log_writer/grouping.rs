@@ -1,9 +1,16 @@
-//! The active segment and the groups that go into it: which batches, which bytes, which mark.
+//! Builds write groups and their marks for the active segment.
 //!
-//! While a group is on its way the next one fills: batches are copied as they come, so that its
-//! write can start as soon as the disk is done with the one before, and full blocks are summed up
-//! for the mark. This is the only copy that the writer makes of them, and nothing is allocated for
-//! it.
+//! Direct I/O writes whole blocks, but batches are packed without padding. Each group therefore
+//! rewrites the segment's partial last block (the *tail*) with the same bytes:
+//!
+//! ```text
+//! | tail of earlier groups | batch | batch | ... | zeros |
+//! ^ block boundary                                       ^ block boundary
+//! ```
+//!
+//! While one group is in flight, batches are copied into the next and full blocks are checksummed,
+//! so the next write can start as soon as the disk is free. This is the writer's only copy of a
+//! batch. Three buffers are reused, so only an oversized batch allocates.
 
 use super::{Entry, InFlight, LogWriter, Sent, Waiting};
 use crate::disk::Disk;
@@ -18,36 +25,38 @@ use quorate_ring::AlignedBuf;
 use std::mem;
 use std::sync::Arc;
 
-/// The segment that is written to.
+/// The segment that currently receives appends.
 #[derive(Debug)]
 pub(super) struct Active<D: Disk> {
     pub(super) base: Offset,
     pub(super) file: Arc<D::File>,
     pub(super) layout: Layout,
-    /// See [`Spare::zeros_end`].
+    /// The file position up to which the segment was zero-filled. The rest is allocated but
+    /// unwritten.
     zeros_end: u64,
-    /// No batch ends after this byte.
+    /// The file position past which no batch may extend.
     limit: u64,
-    /// Byte where the last group ends.
+    /// The file position where the last write group ends.
     pub(super) position: u64,
-    /// All before this byte is durable: the same with no group in flight.
+    /// The file position up to which data is durable. Equals `position` when no write is in flight.
     pub(super) durable_position: u64,
-    /// The bytes of the last, partly filled block: written again with the next group.
+    /// The content of the segment's partly filled last block. Direct I/O writes whole blocks, so
+    /// the next write must repeat these bytes.
     tail: Vec<u8>,
     tail_in: Option<KeptTail>,
-    /// Number of the next group.
+    /// The sequence number of the next write group.
     sequence: u64,
     pub(super) indexes: IndexBuilder,
 }
 
-/// The next group: the first batches of the queue, copied behind the tail block.
+/// The write group being filled: the segment's partial last block followed by queued batches.
 #[derive(Debug, Default)]
 pub(super) struct Filling {
     buf: Option<AlignedBuf>,
-    /// It has only zeros from the end of the batches up to here.
+    /// The index up to which the unused part of `buf` is known to contain zeros.
     zeros_end: usize,
     batches: usize,
-    /// Of these batches.
+    /// The total size of the batches copied so far.
     bytes: usize,
 }
 
@@ -61,23 +70,24 @@ impl Filling {
     }
 }
 
-/// Memory for groups: two on their way with their marks, and one that fills.
+/// Reusable write buffers. Three hold batches (two in flight and one being filled), and two hold
+/// recovery metadata.
 #[derive(Debug)]
 pub(super) struct GroupBuffers {
     data: Vec<AlignedBuf>,
     marks: Vec<AlignedBuf>,
-    /// Of the group that fills.
+    /// Running checksums of the write group being filled.
     sums: RunningSums,
-    /// Length of each of `data`. A batch that does not fit is alone in a buffer of its own.
+    /// The capacity of each data buffer. A larger batch gets a temporary buffer of its own.
     buffer_bytes: usize,
 }
 
 impl GroupBuffers {
     pub(super) fn new(group_bytes_max: usize) -> Self {
-        // A full group behind a tail block that is full but for a byte.
+        // The worst case is a full group after an almost full tail block.
         let buffer_bytes = group_bytes_max + BLOCK_BYTES;
         let mut data = [(); 3].map(|()| AlignedBuf::contiguous(buffer_bytes));
-        // No commit should wait for the kernel to find pages.
+        // Touch every page now, so that no commit waits for a page fault.
         data.iter_mut().for_each(|buffer| buffer.fill(0));
         Self {
             buffer_bytes: data[0].capacity(),
@@ -113,17 +123,18 @@ impl GroupBuffers {
     }
 }
 
-/// The place of the segment's tail in the buffer of the last group.
+/// The location of the segment's partial last block in the previous write group's buffer.
 #[derive(Debug)]
 struct KeptTail {
     address: usize,
     block: usize,
-    /// Only zeros follow the tail up to here.
+    /// The end of the zeroed region that follows the data in the buffer.
     zeros_end: usize,
 }
 
 impl KeptTail {
-    /// Moves the tail, which has `bytes`. Returns the end of the zeros after it.
+    /// Moves the partial block, which holds `bytes` of data, to the start of `buf`. Returns the end
+    /// of the zeroed region after it.
     fn move_to_front(&self, buf: &mut [u8], bytes: usize) -> usize {
         if self.block > 0 {
             buf.copy_within(self.block..self.block + BLOCK_BYTES, 0);
@@ -137,7 +148,7 @@ impl KeptTail {
 }
 
 impl<D: Disk> LogWriter<D> {
-    /// Takes the group that filled, and every batch that still fits.
+    /// Finishes the current write group with all queued batches that fit, and marks it in flight.
     pub(super) fn form_group(&mut self) -> GroupIo<D> {
         self.fill();
         let Filling {
@@ -194,7 +205,10 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// Copies waiting batches as far as the group, the segment and the files beside it allow.
+    /// Copies queued batches into the buffer for the next write.
+    ///
+    /// Stops when the buffer or the segment is full. Also stops at a batch that must wait for a
+    /// state file update, such as the first batch of a new epoch.
     pub(super) fn fill(&mut self) {
         // The segment is about to change.
         if matches!(self.in_flight, InFlight::Checkpoint | InFlight::Job) {
@@ -238,7 +252,7 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// Forgets what was copied if the queue no longer begins with it.
+    /// Discards the partly filled write group if any of its batches were dropped from the queue.
     pub(super) fn refill_if_cut(&mut self) {
         if self.filling.batches > self.queue.len() {
             let Filling { buf, .. } = mem::take(&mut self.filling);
@@ -262,7 +276,8 @@ impl<D: Disk> LogWriter<D> {
         end
     }
 
-    /// Of the group that ends there and with `data`.
+    /// Encodes the recovery metadata ([`Mark`]) for a write of `data`, whose last batch ends at
+    /// `end`.
     fn mark(&mut self, data: &[u8], end: OffsetAndEpoch) -> AlignedBuf {
         let mut block = self.buffers.marks.pop().expect("two groups at a time");
         let active = &self.active;
@@ -303,25 +318,26 @@ impl<D: Disk> Active<D> {
         }
     }
 
-    /// Whether `batch` fits behind the `group_bytes` that go before it. Kafka's indexes count
-    /// offsets relative to the segment in 31 bits.
+    /// Returns whether `batch` fits in the segment after `group_bytes` of pending data. Its
+    /// relative offset must also fit in the 31 bits that Kafka's indexes allow.
     pub(super) fn fits(&self, batch: &Waiting, group_bytes: usize) -> bool {
         let end = self.position + (group_bytes + batch.bytes.len()) as u64;
         let relative = batch.end_offset.0 - self.base.0;
         end <= self.limit && relative <= i64::from(i32::MAX)
     }
 
-    /// Whether the next group overwrites zeros.
+    /// Returns whether the next write group starts in zero-filled space.
     pub(super) fn has_zeros(&self) -> bool {
         self.position < self.zeros_end
     }
 
-    /// It takes only `bytes` more.
+    /// Limits the segment to `bytes` more data, which forces an early roll.
     pub(super) fn end_after(&mut self, bytes: usize) {
         self.limit = self.position + bytes as u64;
     }
 
-    /// Bytes of the file behind the last group, those of the marks included.
+    /// Returns the number of bytes between the write position and the end of the file, including
+    /// the blocks reserved for recovery metadata.
     pub(super) fn room(&self) -> u64 {
         self.layout.file_bytes() - self.position
     }
@@ -334,7 +350,7 @@ impl<D: Disk> Active<D> {
         }
     }
 
-    /// A group of these blocks, that ends there, is on its way.
+    /// Advances the write position past a submitted group and saves its partial last block.
     fn advance(&mut self, end_position: u64, data: &[u8], zeros_end: usize) {
         self.position = end_position;
         self.sequence += 1;

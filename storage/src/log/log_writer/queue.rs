@@ -1,4 +1,4 @@
-//! The batches and cuts that wait for the disk, in their order.
+//! The FIFO queue of pending appends, truncations and replacements.
 
 use bytes::Bytes;
 use quorate_format::BatchHeader;
@@ -22,7 +22,7 @@ pub(super) enum Entry {
         end_offset: Offset,
         generation: Generation,
     },
-    /// A snapshot replaces all before.
+    /// Replaces the whole log with a snapshot.
     Replace {
         at: OffsetAndEpoch,
         generation: Generation,
@@ -33,7 +33,7 @@ pub(super) enum Entry {
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     entries: VecDeque<Entry>,
-    /// Of the batches.
+    /// The total size of the queued batches.
     bytes: usize,
 }
 
@@ -79,7 +79,8 @@ impl Queue {
         self.bytes = 0;
     }
 
-    /// Drops the batches after `end`, and the cuts that a cut at `end` makes needless.
+    /// Drops queued batches past `end`, and queued truncations that a truncation to `end`
+    /// supersedes.
     pub(super) fn drop_from(&mut self, end: Offset) {
         let is_after = |entry: &mut Entry| match entry {
             Entry::Batch(batch) => batch.end_offset > end,
@@ -95,7 +96,7 @@ impl Queue {
         );
     }
 
-    /// The epoch at the end of the queue, if it has a batch or a snapshot.
+    /// Returns the epoch of the last queued batch or snapshot, if any.
     pub(super) fn last_epoch(&self) -> Option<Epoch> {
         self.entries.iter().rev().find_map(|entry| match entry {
             Entry::Batch(batch) => Some(batch.epoch),

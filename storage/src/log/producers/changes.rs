@@ -1,14 +1,14 @@
-//! The changes of the producers over a part of the log. Their size follows the producers that wrote
-//! in that part, and not all that are remembered.
+//! Deltas of producer state, which contain only the producers that wrote in a range of the log.
 
 use super::{Producer, Producers};
 use quorate_raft::Offset;
 use std::collections::HashSet;
 
-/// Turns the producers at any offset of that part into those at its end.
+/// The changes to producer state within a range of the log. Applying them to the state at any
+/// offset in the range yields the state at the end of the range.
 #[derive(Clone, Debug)]
 pub(crate) struct ProducerChanges {
-    /// In the order of their last batches.
+    /// The changed producers, least recently active first.
     changed: Box<[Producer]>,
     /// Producers whose last batch is before this offset are forgotten.
     known_from: Offset,
@@ -20,7 +20,7 @@ impl ProducerChanges {
         size_of_val(&*self.changed)
     }
 
-    /// These changes together with those of the part before.
+    /// Merges this delta with the preceding one.
     pub(crate) fn after(&self, earlier: &Self) -> Self {
         let newer: HashSet<i64> = self.changed.iter().map(|one| one.id).collect();
         let stays =
@@ -34,7 +34,7 @@ impl ProducerChanges {
 }
 
 impl Producers {
-    /// The changes by the batches from `start` on.
+    /// Returns the changes to producer state made by the batches from `start` on.
     pub(crate) fn changes_from(&self, start: Offset) -> ProducerChanges {
         let slot = |index: u32| self.slots.get(index as usize);
         let newest_first = std::iter::successors(slot(self.newest), |at| slot(at.older));

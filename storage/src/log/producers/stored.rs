@@ -1,15 +1,15 @@
-//! The producers in the stored state. `derived/stored.rs` has the layout.
+//! Serializes the producer table. See `derived/stored.rs` for the layout.
 
 use super::{BATCHES_KEPT, KNOWN_MAX, Kept, Producer, ProducerLimits, Producers};
 use bytes::{Buf, BufMut};
 use quorate_raft::Offset;
 
 impl Producers {
-    /// Encodes the `count_max` producers that wrote last. Ages are not kept.
+    /// Encodes up to `count_max` of the most recently active producers. Their ages are not stored.
     pub(crate) fn encode(&self, content: &mut Vec<u8>, count_max: usize) {
         let left_out = self.count().saturating_sub(count_max);
         content.put_u8((self.has_forgotten || left_out > 0).into());
-        // Below `NIL`, as `new` checks.
+        // The cast is lossless, because `new` checks that the producer limit is below `NIL`.
         content.put_u32((self.count() - left_out) as u32);
         for producer in self.iter().skip(left_out) {
             put_producer(content, producer);
@@ -35,7 +35,7 @@ fn put_producer(content: &mut Vec<u8>, producer: &Producer) {
     content.put_i64(producer.id);
     content.put_i16(producer.epoch);
     content.put_i64(producer.known);
-    // At most `BATCHES_KEPT`.
+    // The cast is lossless, because the count is at most `BATCHES_KEPT`.
     content.put_u8(producer.kept_count as u8);
     for kept in producer.kept() {
         content.put_i32(kept.first);

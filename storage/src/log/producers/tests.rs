@@ -1,4 +1,4 @@
-//! Producer states against a twin that remembers every batch and looks through all of them.
+//! Tests of producer state, including a comparison with a brute-force model.
 
 use super::*;
 use crate::log::derived::DerivedState;
@@ -41,7 +41,7 @@ fn header(batch: &ProducerBatch, base: i64) -> BatchHeader {
     }
 }
 
-/// A log with what it says of its producers.
+/// A test log reduced to its derived state and end offset.
 struct Log {
     states: DerivedState,
     end: i64,
@@ -237,12 +237,12 @@ fn control_batches_and_plain_producers_leave_no_trace() {
     );
 }
 
-/// Every batch of the log, and nothing else.
+/// A reference model that stores every batch.
 #[derive(Default)]
 struct Twin(Vec<(ProducerBatch, i64)>);
 
 impl Twin {
-    /// The ids that are remembered: those with the newest last batches.
+    /// Returns the producer IDs that should be tracked, most recent first.
     fn remembered(&self) -> Vec<i64> {
         let mut ids: Vec<i64> = Vec::new();
         for (batch, _) in self.0.iter().rev() {
@@ -253,8 +253,7 @@ impl Twin {
         ids
     }
 
-    /// Where, among all batches, each memory of `id` began: it was forgotten in between when
-    /// `ids_max` others came.
+    /// Returns the batches of `id` since its last eviction or sequence reset.
     fn memory(&self, id: i64) -> Vec<(ProducerBatch, i64)> {
         let mut memory: Vec<(ProducerBatch, i64)> = Vec::new();
         let mut others: Vec<i64> = Vec::new();
@@ -288,7 +287,7 @@ impl Twin {
         ids.len() > LIMITS.ids_max
     }
 
-    /// What the response must be, for numbers far from their end.
+    /// Returns the expected result of a sequence check, ignoring wraparound.
     fn check(&self, batch: &ProducerBatch) -> Option<SequenceCheck> {
         let memory = self.memory(batch.producer_id);
         let Some((last, _)) = memory.last() else {
@@ -322,7 +321,7 @@ fn any_batch() -> impl Strategy<Value = ProducerBatch> {
         .prop_map(|(id, epoch, first, count)| batch(id, epoch, first, count))
 }
 
-/// What a producer sends next, most of the time.
+/// Returns the next in-sequence batch for producer `id`.
 fn next_of(states: &DerivedState, id: i64, count: i32) -> ProducerBatch {
     let known = states.producers.by_id.get(&id);
     let (epoch, first) = known.map_or((0, 0), |&index| {

@@ -17,21 +17,23 @@ use quorate_raft::Offset;
 use std::cell::Cell;
 use std::collections::VecDeque;
 
-/// One segment by default. The active one cannot use the page cache.
+/// The maximum number of log bytes kept in memory between compaction's read and write passes. It
+/// equals the default segment size, because rereading the active segment cannot use the page cache.
 pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
 
-/// The keys in the log since the snapshot before.
+/// The keys written since the previous snapshot.
 pub(super) struct NewKeys {
     keys: KeyMap,
-    /// The records that stay.
+    /// The offsets of records that no later record supersedes.
     latest: Latest,
     first_tombstone: Offset,
-    /// The newest pieces of that log.
+    /// The newest log chunks, buffered for the write pass.
     held: VecDeque<Piece>,
 }
 
 impl SnapshotPlan {
-    /// Moves `summary` up to `limit`, or over as many keys as fit.
+    /// Runs compaction's first pass, which finds the latest offset of each key and applies each
+    /// batch to `summary`. Stops at offset `limit`, or earlier if the key map is full.
     pub(super) fn read_keys<D: Disk>(
         &self,
         disk: &D,
@@ -90,7 +92,7 @@ impl SnapshotPlan {
         Ok(new)
     }
 
-    /// Writes the records that stay: those of the last snapshot, then those of the log.
+    /// Writes the surviving records of the previous snapshot, then those of the log.
     pub(super) fn write_records<D: Disk>(
         &self,
         disk: &D,
@@ -185,7 +187,7 @@ impl SnapshotPlan {
         Ok(writer.set_tombstones(first_tombstone.get(), kept_from.get())?)
     }
 
-    /// The last data record of the snapshot before.
+    /// Returns the offset of the previous snapshot's last data record.
     fn last_record_of_previous<D: Disk>(
         &self,
         disk: &D,

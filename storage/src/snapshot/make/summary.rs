@@ -10,19 +10,19 @@ use crate::log::voter_sets::voters_in;
 use quorate_format::{BatchHeader, LoggedVoters};
 use quorate_raft::{Epoch, Instant, Offset, OffsetAndEpoch};
 
-/// The log up to some offset.
+/// The state of a log prefix, accumulated for a snapshot header.
 pub(super) struct Summary {
-    /// That offset, and the epoch of the batch before it.
+    /// The end offset and last epoch of the summarized prefix.
     pub end: OffsetAndEpoch,
     pub last_timestamp: i64,
     pub state: DerivedState,
     pub voters: Option<LoggedVoters>,
-    /// The last data record since the snapshot before.
+    /// The offset of the last data record since the previous snapshot.
     pub last_record: Option<Offset>,
 }
 
 impl Summary {
-    /// Takes the next batch.
+    /// Applies the next batch of the log.
     pub(super) fn follow(&mut self, header: &BatchHeader, batch: &[u8]) {
         self.state.follow(Instant(0), header, batch);
         if !header.is_control() {
@@ -43,7 +43,8 @@ impl Summary {
         });
     }
 
-    /// Moves on from point to point, as long as `may_pass` allows it.
+    /// Advances the summary without reading the log, by applying the in-memory checkpoints in
+    /// `outline`. Stops at the first checkpoint that `may_pass` rejects.
     fn skip(&mut self, outline: &Outline, may_pass: impl FnMut(&&Point) -> bool) {
         let from = self.end.offset;
         assert!(from >= outline.start(), "the outline begins after {from}");
@@ -75,7 +76,8 @@ impl Summary {
 }
 
 impl SnapshotPlan {
-    /// The log up to the end of the snapshot before.
+    /// Returns the log's state at the end of the previous snapshot, from which the new snapshot's
+    /// header is built.
     pub(super) fn first_summary<D: Disk>(&self, disk: &D) -> Result<Summary, SnapshotError> {
         let previous = self.previous.as_ref();
         let state = match previous {
@@ -93,10 +95,10 @@ impl SnapshotPlan {
         })
     }
 
-    /// Moves `summary` over the records that are deleted, up to `limit`.
+    /// Applies the expired batches below `limit` to `summary`.
     ///
-    /// The timestamps of its segment say nothing about a batch without one. So such a batch stays,
-    /// unless it is before [`Self::surplus_end`].
+    /// Stops early at a batch without a timestamp, because its age is unknown. Batches below
+    /// [`Self::surplus_end`] never stop it, since they expire regardless of timestamps.
     pub(super) fn pass_deleted<D: Disk>(
         &self,
         disk: &D,
