@@ -1,11 +1,12 @@
-//! The connections of a node: those that it accepts, and its links to other nodes.
+//! A node's network layer: accepted connections, and outgoing links to other nodes.
 //!
-//! - [`Connection`] is sans-IO: bytes go in, typed requests come out, and the other way round.
-//! - The feature `server`, which is on by default, adds the accepted connections of a loop
-//!   ([`connection_set`]), its links to other nodes ([`peers`]), and the wire's form of raft
-//!   messages ([`raft_wire`]).
+//! - [`Connection`] is the server side of the Kafka protocol without I/O. It decodes bytes into
+//!   requests and encodes responses in order.
+//! - The default `server` feature adds the accepted sockets of an event loop ([`connection_set`]),
+//!   links to other nodes ([`peers`]), and conversions between Raft messages and their wire format
+//!   ([`raft_wire`]).
 //!
-//! Nothing here decides what a request means.
+//! This crate transports requests. Their handlers live in the crates above it.
 #![forbid(unsafe_code)]
 
 pub mod connection;

@@ -1,7 +1,7 @@
-//! Between wire structs and raft messages: every raft request is about the one log of this quorum.
+//! Converts between Kafka protocol messages and the Raft core's messages.
 //!
-//! Cluster id, topic and partition are checked here, in Kafka's order, before a request reaches the
-//! core; the core checks everything else.
+//! A Raft request must address the quorum's single log. Its cluster ID, topic and partition are
+//! validated here, in the same order as in Kafka. The core validates everything else.
 
 mod requests;
 mod responses;
@@ -28,14 +28,14 @@ use quorate_raft::{DirectoryId, Endpoint, ErrorCode, Introduction, NodeId, Repli
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 
-/// The cluster id of a node that takes it from its quorum. It works with the nodes of any cluster
-/// until it has one.
+/// The placeholder cluster ID of a node that will adopt its quorum's ID. Until then, the node
+/// accepts any cluster.
 pub const CLUSTER_FROM_QUORUM: &str = "from-quorum";
 
-/// Who this node is and which log its quorum keeps.
+/// The identifiers of this node, its cluster and its log.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// `node.id`
+    /// The ID of this node (`node.id`).
     pub node_id: NodeId,
     /// `directory.id` of meta.properties.
     pub directory_id: DirectoryId,
@@ -43,9 +43,9 @@ pub struct Identity {
     pub cluster_id: String,
     /// Whether a request without a cluster id is refused (Kafka accepts it).
     pub cluster_id_strict: bool,
-    /// `quorum.topic.name`
+    /// The name of the log's topic (`quorum.topic.name`).
     pub topic_name: String,
-    /// `quorum.topic.id`
+    /// The ID of the log's topic (`quorum.topic.id`).
     pub topic_id: [u8; 16],
     /// The default controller listener's name.
     pub listener_name: String,
@@ -53,7 +53,7 @@ pub struct Identity {
     pub voters: VoterSet,
 }
 
-/// What a process says of itself on the wire.
+/// Converts a process's identity to the form sent in ApiVersions.
 #[must_use]
 pub fn process_to_wire(process: &Introduction) -> PeerProcess {
     let client = process.client_endpoint.as_ref();
@@ -72,7 +72,7 @@ pub fn process_to_wire(process: &Introduction) -> PeerProcess {
     }
 }
 
-/// What a process said of itself, if it did.
+/// Extracts a peer's identity from its ApiVersions field, if present.
 #[must_use]
 pub fn process_from_wire(process: &[PeerProcess]) -> Option<Introduction> {
     let process = process.first()?;
@@ -90,13 +90,13 @@ pub fn process_from_wire(process: &[PeerProcess]) -> Option<Introduction> {
 }
 
 impl Identity {
-    /// The cluster id, if this node has one already.
+    /// Returns the cluster ID, unless this node has yet to adopt one.
     #[must_use]
     pub fn known_cluster_id(&self) -> Option<&str> {
         Some(&*self.cluster_id).filter(|id| *id != CLUSTER_FROM_QUORUM)
     }
 
-    /// Whether a request for this cluster is for another one than this node's.
+    /// Returns whether this node has a cluster ID that differs from `cluster_id`.
     #[must_use]
     pub fn is_other_cluster(&self, cluster_id: &str) -> bool {
         self.known_cluster_id().is_some_and(|own| own != cluster_id)
@@ -111,7 +111,8 @@ impl Identity {
         }
     }
 
-    /// The one partition that a request must be about: the log of this quorum.
+    /// Checks that a request addresses exactly this cluster's log, and returns its single partition
+    /// entry.
     fn the_log<'a, P>(
         &self,
         cluster_id: Option<&str>,
@@ -130,7 +131,7 @@ impl Identity {
     }
 }
 
-/// Client endpoints out of a peer's DescribeCluster response.
+/// Extracts the node endpoints from a DescribeCluster response.
 #[must_use]
 pub fn client_endpoints(response: &DescribeClusterResponse) -> Vec<(NodeId, Endpoint)> {
     if !response.error_code.is_none() {

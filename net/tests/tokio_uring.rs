@@ -1,10 +1,11 @@
-//! The client library on tokio-uring. Without io_uring, these tests count as ignored.
+//! Tests the client library on tokio-uring. The tests are reported as ignored if io_uring is
+//! unavailable.
 
 #[macro_use]
 #[path = "../../engine/ring/tests/common/harness.rs"]
 mod harness;
 
-// The program `connections` runs the tests of these files.
+// Only the helpers of these modules are used here. Their tests run in the `quick` binary.
 #[allow(dead_code, unused_imports)]
 #[path = "connections/client_loops.rs"]
 mod client_loops;

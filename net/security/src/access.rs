@@ -1,16 +1,18 @@
-//! The listener and the rights of a connection, as the service of its requests needs them.
+//! The facts about a connection that request handlers need.
 
-/// The default is a client of the first listener that may see everything.
+/// A connection's listener and permissions. The default is an unrestricted client on the first
+/// listener.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Access {
-    /// The place of the client's listener in the configuration, unless it is the first one for
-    /// clients. Such a client is sent to the listeners with the same name.
+    /// The index of the client's listener in the configuration, or `None` for the first client
+    /// listener. Responses direct the client to listeners with the same name.
     pub further_listener: Option<u16>,
-    /// The principal may not describe topics. It still gets the addresses of the nodes.
+    /// Whether the principal lacks permission to describe topics. Node addresses remain visible.
     pub hides_topics: bool,
-    /// The other end is a node that has introduced itself, and has the right to.
+    /// Whether the peer has identified itself as a node and is authorized to do so.
     pub is_node: bool,
-    /// The generation of the guard that has checked the request; 0 without a guard.
+    /// The version number of the node's certificates, users and ACL rules at the time the request
+    /// was authorized. It is 0 without access control.
     pub generation: u32,
 }

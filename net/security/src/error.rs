@@ -1,18 +1,18 @@
-//! Why something of a connection's security cannot be used.
+//! The error type of this crate.
 
-/// The reason in an operator's words. It never holds a secret.
+/// A security failure, described for operators. The message never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct SecurityError(String);
 
 impl SecurityError {
-    /// An error with these words.
+    /// Creates an error with the given message.
     #[must_use]
     pub fn new(words: impl Into<String>) -> Self {
         Self(words.into())
     }
 
-    /// The same with the place where it was found.
+    /// Returns a copy of the error prefixed with a location, such as a file or listener name.
     #[must_use]
     pub fn at(&self, place: impl std::fmt::Display) -> Self {
         Self(format!("{place}: {}", self.0))

@@ -1,4 +1,4 @@
-//! The security of a node. [`Guard`] holds it, and all loops share that.
+//! Server-side security. All event loops of a node share its state through [`Guard`].
 
 mod authorizer;
 #[doc(hidden)]

@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! APIs kept only for compatibility with release 0.2.0.
 
 use crate::{ConnectionSecurity, Gate, Guard, Login, NodeSettings, SecurityError, Verdict};
 use quorate_problems::Problems;
@@ -96,13 +96,14 @@ impl ConnectionSecurity {
     }
 }
 
-/// No topic has this name.
+/// A placeholder name that matches no topic.
 const NO_TOPIC: &str = "\0";
 
-/// No topic has this id.
+/// A placeholder ID that matches no topic.
 const NO_ID: Uuid = Uuid([0xff; 16]);
 
-/// Has the response name no topic that the request does not name.
+/// Rewrites a Metadata request so that the response reveals no topic name that the client did not
+/// supply.
 fn hide_topics(request: &mut MetadataRequest, version: i16) {
     let no_topic = MetadataTopicRequest {
         name: Some(NO_TOPIC.to_owned()),

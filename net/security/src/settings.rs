@@ -1,4 +1,4 @@
-//! What a configuration says of a node's security. Nothing is read here but the values.
+//! A node's security settings. This module reads no files.
 
 use crate::SecurityError;
 use crate::login::Mechanism;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-/// Keys beside those of certificates.
+/// The configuration keys for SASL and principal mapping.
 pub const LOGIN_KEYS: &[&str] = &[
     "ssl.principal.mapping.rules",
     "sasl.enabled.mechanisms",
@@ -18,21 +18,21 @@ pub const LOGIN_KEYS: &[&str] = &[
     "connections.max.reauth.ms",
 ];
 
-/// How a listener speaks.
+/// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// Neither encrypted nor with a login.
+    /// No encryption and no authentication.
     Plaintext,
-    /// Encrypted.
+    /// TLS without SASL.
     Ssl,
-    /// With a login.
+    /// SASL authentication without encryption.
     SaslPlaintext,
-    /// Both.
+    /// SASL authentication over TLS.
     SaslSsl,
 }
 
 impl Protocol {
-    /// The protocol of this name.
+    /// Looks up a protocol by its Kafka name, ignoring case.
     #[must_use]
     pub fn find(name: &str) -> Option<Self> {
         match name.to_uppercase().as_str() {
@@ -44,56 +44,56 @@ impl Protocol {
         }
     }
 
-    /// Whether it uses TLS.
+    /// Returns whether the protocol uses TLS.
     #[must_use]
     pub fn is_encrypted(self) -> bool {
         matches!(self, Self::Ssl | Self::SaslSsl)
     }
 
-    /// Whether it asks for a login.
+    /// Returns whether the protocol requires SASL authentication.
     #[must_use]
     pub fn has_login(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }
 }
 
-/// One listener.
+/// The configuration of one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerSettings {
-    /// Its name, in capitals.
+    /// The listener name, in upper case.
     pub name: String,
-    /// For whom it is.
+    /// Whether the listener serves clients or controllers.
     pub kind: ListenerKind,
-    /// How it speaks.
+    /// The listener's security protocol.
     pub protocol: Protocol,
-    /// Where others find it.
+    /// The address advertised to clients and peers.
     pub advertised: Endpoint,
 }
 
-/// Everything that a configuration says of security.
+/// The security-related configuration of a node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NodeSettings {
-    /// The node.
+    /// The ID of this node.
     pub node_id: NodeId,
     /// Name of the log's topic.
     pub topic: String,
-    /// All listeners. The first one for controllers is that of the voters.
+    /// All listeners. Voters use the first controller listener.
     pub listeners: Vec<ListenerSettings>,
-    /// Keys that begin with `ssl.` or `sasl.`, also behind `listener.name.NAME.`, and their values.
+    /// The `ssl.*` and `sasl.*` settings, including overrides prefixed with `listener.name.NAME.`.
     pub values: BTreeMap<String, String>,
-    /// Where users are stored.
+    /// The path of the users file.
     pub users_file: PathBuf,
-    /// Where rules are stored, if rules count (`authorizer.class.name`).
+    /// The path of the ACL file, or `None` if `authorizer.class.name` is not set.
     pub rules_file: Option<PathBuf>,
-    /// `super.users`
+    /// The principals that have all permissions (`super.users`).
     pub super_users: Vec<String>,
-    /// `allow.everyone.if.no.acl.found`
+    /// Whether resources without any rule are open to everyone (`allow.everyone.if.no.acl.found`).
     pub allows_without_rule: bool,
-    /// `quorate.plaintext.peers`: the quorum is on its way to encryption.
+    /// Whether plaintext peers are accepted during a migration to TLS (`quorate.plaintext.peers`).
     pub takes_plain_peers: bool,
 }
 
-/// Without the values, which hold secrets.
+/// Omits the setting values, which contain secrets.
 impl fmt::Debug for NodeSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keys: Vec<&String> = self.values.keys().collect();
@@ -105,20 +105,21 @@ impl fmt::Debug for NodeSettings {
 }
 
 impl NodeSettings {
-    /// The value of a key for a listener: its own one, or that of all. An empty value counts.
+    /// Returns the value of the setting `key` for a listener. A listener-specific value takes
+    /// precedence over the global one, even if it is empty.
     #[must_use]
     pub fn value(&self, listener: &str, key: &str) -> Option<String> {
         self.own_value(listener, key)
             .or_else(|| self.values.get(key).cloned())
     }
 
-    /// The value that a key has for a listener alone.
+    /// Returns the listener's override for `key`, ignoring the global value.
     pub(crate) fn own_value(&self, listener: &str, key: &str) -> Option<String> {
         let own = format!("listener.name.{}.{key}", listener.to_lowercase());
         self.values.get(&own).cloned()
     }
 
-    /// Whether a listener asks for a login.
+    /// Returns whether any listener requires SASL.
     #[must_use]
     pub fn has_login(&self) -> bool {
         self.listeners
@@ -126,21 +127,21 @@ impl NodeSettings {
             .any(|listener| listener.protocol.has_login())
     }
 
-    /// Whether anything here is secured.
+    /// Returns whether TLS, SASL or an authorizer is configured.
     #[must_use]
     pub fn is_secured(&self) -> bool {
         let is_plain = |one: &ListenerSettings| one.protocol == Protocol::Plaintext;
         self.rules_file.is_some() || !self.listeners.iter().all(is_plain)
     }
 
-    /// The listener by which the voters reach each other.
+    /// Returns the listener that voters use to reach each other.
     #[must_use]
     pub fn raft_listener(&self) -> Option<&ListenerSettings> {
         let mut listeners = self.listeners.iter();
         listeners.find(|one| one.kind == ListenerKind::Controller)
     }
 
-    /// The mechanisms of a listener.
+    /// Returns the SASL mechanisms enabled on a listener, by default both SCRAM variants.
     pub(crate) fn mechanisms(&self, listener: &str) -> Result<Vec<Mechanism>, SecurityError> {
         let key = "sasl.enabled.mechanisms";
         let Some(names) = self.value(listener, key) else {
@@ -153,7 +154,7 @@ impl NodeSettings {
         names.map(|name| mechanism(key, name)).collect()
     }
 
-    /// How this node logs in at the listeners of the other voters.
+    /// Returns the SASL account with which this node authenticates to other voters.
     pub(crate) fn account(&self, listener: &str) -> Result<Account, SecurityError> {
         let key = "sasl.mechanism.controller.protocol";
         let name = self.value(listener, key).ok_or_else(|| {

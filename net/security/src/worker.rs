@@ -1,15 +1,15 @@
-//! A thread for work that no loop may wait for.
+//! A worker thread for jobs that would block an event loop.
 
 use std::sync::OnceLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-/// Pieces of work that may wait for one thread.
+/// The capacity of a worker's job queue.
 const WAITING_MAX: usize = 1024;
 
 type Work = Box<dyn FnOnce() + Send>;
 
-/// One thread of the process, with its queue.
+/// A lazily started worker thread with a bounded job queue.
 pub(crate) struct Worker {
     name: &'static str,
     queue: OnceLock<Option<SyncSender<Work>>>,
@@ -21,7 +21,7 @@ impl Worker {
         Self { name, queue }
     }
 
-    /// Starts the thread, unless it runs. `None` if it cannot be started.
+    /// Starts the thread if needed and returns its queue, or `None` if spawning failed.
     pub(crate) fn start(&self) -> Option<&SyncSender<Work>> {
         let spawn = || {
             let (sender, queue) = sync_channel::<Work>(WAITING_MAX);
@@ -32,7 +32,7 @@ impl Worker {
         self.queue.get_or_init(spawn).as_ref()
     }
 
-    /// Has the thread do `work`. It is dropped if too much waits, or if there is no thread.
+    /// Queues `work`. The job is dropped if the queue is full or the thread could not start.
     pub(crate) fn queue(&self, work: impl FnOnce() + Send + 'static) {
         if let Some(queue) = self.start() {
             let _ = queue.try_send(Box::new(work));

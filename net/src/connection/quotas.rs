@@ -1,21 +1,21 @@
-//! Responds to DescribeClientQuotas, version 0: there are no quotas.
+//! Responds to DescribeClientQuotas v0 with an empty list.
 //!
-//! `kafka-configs.sh` asks for them before it lists users. The request is not in the table of APIs,
-//! because callers of the released packages match on all rows of that table.
+//! `kafka-configs.sh` sends this request before listing users. It is not in the API table, because
+//! users of the released crates match exhaustively on the enums generated from that table.
 
 use super::Connection;
 use quorate_wire::{ApiKey, DESCRIBE_CLIENT_QUOTAS, RequestHeader};
 
-/// No throttling, no error, a null message, and an empty list.
+/// The encoded response body: no throttling, no error, a null message and an empty list.
 const RESPONSE: [u8; 12] = [0, 0, 0, 0, 0, 0, 0xff, 0xff, 0, 0, 0, 0];
 
 impl Connection {
-    /// Returns whether the request is that one.
+    /// Responds to the request if it is DescribeClientQuotas v0, and returns whether it did.
     pub(super) fn respond_if_quotas(&mut self, header: &RequestHeader) -> bool {
         let is_it = (header.api_key, header.api_version) == (DESCRIBE_CLIENT_QUOTAS, 0)
             && !self.waits_for_login();
         if is_it {
-            // Both have the same header.
+            // ApiVersions v0 has the same response header.
             let slot = self.open_slot(ApiKey::ApiVersions, 0, header.correlation_id);
             let answered = self.respond(slot, |out| {
                 out.put(&RESPONSE);

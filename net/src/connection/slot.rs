@@ -4,8 +4,8 @@ use super::software::Software;
 use quorate_security::Access;
 use quorate_wire::ApiKey;
 
-/// The place of a response among the responses of its connection. Each gets a response or skipped
-/// once; one that is forgotten blocks all responses behind it.
+/// A request's position in its connection's response order. Each slot must be responded to or
+/// skipped exactly once, or it blocks all later responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[must_use]
 pub struct Slot {
@@ -18,7 +18,7 @@ pub struct Slot {
     pub(crate) access: Access,
 }
 
-/// The state of the request in a slot.
+/// Whether a request was read in full, was discarded as too large, or has been answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
     Read,
@@ -27,7 +27,7 @@ pub(super) enum Stage {
 }
 
 impl Slot {
-    /// A place among the responses of no connection, for requests that came another way.
+    /// Creates a placeholder response handle for a request that did not arrive on a connection.
     pub fn nowhere(api: ApiKey, version: i16) -> Self {
         Self {
             sequence: 0,
@@ -40,46 +40,48 @@ impl Slot {
         }
     }
 
-    /// API of the request.
+    /// Returns the API of the request.
     #[must_use]
     pub fn api(&self) -> ApiKey {
         self.api
     }
 
-    /// Version of the request, in which the response must be written.
+    /// Returns the request's version, in which the response must be encoded.
     #[must_use]
     pub fn version(&self) -> i16 {
         self.version
     }
 
-    /// Whether the client named itself kafka-python in ApiVersions.
+    /// Returns whether the client identified itself as kafka-python in ApiVersions.
     #[doc(hidden)]
     #[must_use]
     pub fn is_kafka_python(&self) -> bool {
         self.software == Software::KafkaPython
     }
 
-    /// The same for librdkafka and its bindings.
+    /// Returns whether the client identified itself as librdkafka or one of its bindings.
     #[doc(hidden)]
     #[must_use]
     pub fn is_librdkafka(&self) -> bool {
         self.software == Software::Librdkafka || self.is_librdkafka_admin()
     }
 
-    /// The same, if it has neither produced nor consumed on this connection.
+    /// Returns whether the client is librdkafka and has neither produced nor consumed on this
+    /// connection.
     #[doc(hidden)]
     #[must_use]
     pub fn is_librdkafka_admin(&self) -> bool {
         self.software == Software::LibrdkafkaAdmin
     }
 
-    /// Whether the request belongs to `quorate snapshot save` of a release before 0.4.0.
+    /// Returns whether the request comes from `quorate snapshot save` of a release before 0.4.0.
     pub(crate) fn is_older_backup(&self) -> bool {
         self.software == Software::OlderCommandWithVoters
             && matches!(self.api, ApiKey::ListGroups | ApiKey::FetchState)
     }
 
-    /// The same slot after its response. It can only end its connection, if that is idle.
+    /// Returns a copy of this handle that marks the request as answered. The copy cannot be used to
+    /// respond, only to close the request's connection if the connection is idle.
     #[doc(hidden)]
     pub fn answered(self) -> Self {
         let stage = Stage::Answered;
@@ -92,20 +94,22 @@ impl Slot {
         self.stage == Stage::Answered
     }
 
-    /// The listener and the rights of the connection.
+    /// Returns the listener and permissions of the request's connection.
     #[doc(hidden)]
     #[must_use]
     pub fn access(&self) -> Access {
         self.access
     }
 
-    /// The same slot for a request that came without a connection set, as in the simulator.
+    /// Sets the listener and permissions for a request that did not arrive on a real connection, as
+    /// in the simulator.
     #[doc(hidden)]
     pub fn with_access(self, access: Access) -> Self {
         Self { access, ..self }
     }
 
-    /// Whether the request is a Produce above the limit. Only the header of its batch was kept.
+    /// Returns whether this is a Produce request whose records were dropped for exceeding the size
+    /// limit. Only the header of its record batch was kept.
     #[doc(hidden)]
     #[must_use]
     pub fn is_discarded(&self) -> bool {

@@ -1,23 +1,25 @@
-//! The clients that need responses of their own, by their names in ApiVersions.
+//! Identifies client libraries that need special handling, from their ApiVersions requests.
 
 use quorate_client::outbound::SOFTWARE_NAME;
 use quorate_wire::ApiRequest;
 use quorate_wire::api_versions::ApiVersionsRequest;
 
-/// The releases whose `quorate snapshot save` does not know of users in the log.
+/// The releases whose `quorate snapshot save` does not back up users stored in the log.
 const OLDER_RELEASES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
 
-/// The client id of their commands. Other programs on their library have another one.
+/// The client ID of the `quorate` CLI, which distinguishes it from other users of the client
+/// library.
 const COMMAND_ID: &str = "quorate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Software {
     KafkaPython,
-    /// So far it has sent nothing that only producers and consumers send.
+    /// A librdkafka client that has sent no producer or consumer requests so far.
     LibrdkafkaAdmin,
     Librdkafka,
     OlderCommand,
-    /// It has asked for the voters. Only a backup goes on to ask for groups or for a state.
+    /// A `quorate` CLI older than 0.4.0 that has sent DescribeQuorum. If it goes on to send
+    /// ListGroups or FetchState, it is taking a backup.
     OlderCommandWithVoters,
     Other,
 }
@@ -36,7 +38,7 @@ impl Software {
         }
     }
 
-    /// A later request without a name changes nothing.
+    /// Identifies the client from an ApiVersions request. An unrecognized name changes nothing.
     fn learn_name(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
         let (name, version) = (
             &request.client_software_name,

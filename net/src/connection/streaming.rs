@@ -1,5 +1,5 @@
-//! Large responses leave piece by piece, from the memory that has their records. One copy of 50 MB
-//! would stop the loop, and all commits, for tens of milliseconds.
+//! Sends large responses in chunks, straight from the buffers that hold their records. Copying 50
+//! MB at once would stall the event loop, and all commits, for tens of milliseconds.
 
 use super::{Connection, Slot};
 use bytes::{Buf, Bytes};
@@ -7,13 +7,14 @@ use quorate_wire::frame::{LARGE_FRAME_BYTES, LENGTH_SIZE};
 use quorate_wire::{ApiResponse, ListenerKind, ResponseHeader, Writer};
 use std::collections::VecDeque;
 
-/// It is more than one send of a ring takes. So the end of a piece always wakes the loop.
+/// The size of the chunks in which large responses are sent. A chunk is too large for a single send
+/// operation, which guarantees that the event loop is woken when the chunk has been sent.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// A copy of smaller parts costs less than their description for the kernel.
+/// The minimum average buffer size for a vectored send. Smaller buffers are cheaper to copy.
 const PART_BYTES_MIN: usize = 4 << 10;
 
-/// The bytes that leave before the output of a connection.
+/// The unsent buffers of large responses, which are sent before the connection's regular output.
 #[derive(Debug, Default)]
 pub(super) struct Stream {
     parts: VecDeque<Bytes>,
@@ -21,7 +22,7 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    /// Removes up to `left` bytes from the front, and shows them to `each`.
+    /// Removes up to `left` bytes from the front and passes them to `each`.
     fn take(&mut self, mut left: usize, mut each: impl FnMut(&[u8])) {
         while left > 0
             && let Some(part) = self.parts.front_mut()
@@ -51,7 +52,10 @@ fn has_large_parts(response: &ApiResponse, bytes: usize) -> bool {
 }
 
 impl Connection {
-    /// Takes a large response that is the next to leave. `None`: it must be written as a whole.
+    /// Queues a large response to be sent in chunks, without copying its records first.
+    ///
+    /// Returns `None` if the caller must encode the response normally, for example because it is
+    /// small or an earlier request is still unanswered.
     pub(super) fn stream(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
         let bytes = response.record_bytes();
         let pays = match self.kind {
@@ -84,13 +88,15 @@ impl Connection {
         Some(())
     }
 
-    /// Whether pieces of a large response are left.
+    /// Returns whether a streamed response has unsent bytes.
     pub(crate) fn is_streaming(&self) -> bool {
         self.stream.bytes > 0
     }
 
-    /// The next piece without a copy, unless its parts are small. It stays here until
-    /// [`Self::on_parts_sent`].
+    /// Returns the next chunk of a large response as a list of buffers for a vectored send. The
+    /// bytes stay queued until [`Self::on_parts_sent`].
+    ///
+    /// Returns `None` if the buffers are so small that copying them is cheaper.
     #[cfg(feature = "server")]
     pub(crate) fn next_parts(&self) -> Option<Vec<Bytes>> {
         // Commits wait for the responses to peers.
@@ -115,8 +121,10 @@ impl Connection {
         self.stream.take(count, |_| {});
     }
 
-    /// Offers the next piece to `send` without a copy, unless it is the last of its part. `send`
-    /// returns the bytes that it took. Returns whether it took any.
+    /// Passes the next chunk of a large response to `send` without copying it, and returns whether
+    /// any bytes were written. `send` must return the number of bytes that it wrote.
+    ///
+    /// Does nothing unless the first queued buffer is larger than the chunk.
     #[cfg(feature = "server")]
     pub(crate) fn lend_piece(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
         // Without a copy, more bytes leave in the same time.
@@ -135,7 +143,10 @@ impl Connection {
         count > 0
     }
 
-    /// The last piece takes the output along, because its end may not wake the loop.
+    /// Copies the next chunk of a large response into a send buffer.
+    ///
+    /// Any responses queued behind the large one are appended to its final chunk, because the event
+    /// loop may not be woken after that chunk is sent.
     pub(super) fn next_piece(&mut self) -> Vec<u8> {
         let mut piece = self.buffers.pop().unwrap_or_default();
         piece.reserve_exact(PIECE_BYTES);

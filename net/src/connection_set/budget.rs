@@ -1,13 +1,12 @@
-//! What the connections of all loops share: how many there are, and how much memory their requests
-//! take, and the responses that their clients have not read.
+//! Connection and memory counters shared by all event loops.
 //!
-//! Counters only; who waits and who is closed because of them is decided in `connections`.
+//! The policies that pause or close connections are in `starved.rs` and `pressure.rs`.
 
 use quorate_wire::ApiResponse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A count with an upper bound, shared by loops.
+/// A bounded count of open connections, shared by event loops.
 #[derive(Debug)]
 pub struct ConnectionCount {
     open: AtomicUsize,
@@ -15,14 +14,14 @@ pub struct ConnectionCount {
 }
 
 impl ConnectionCount {
-    /// None yet, of at most `max`.
+    /// Creates a counter that admits up to `max` connections.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
         let open = AtomicUsize::new(0);
         Arc::new(Self { open, max })
     }
 
-    /// Takes a place, if there is one.
+    /// Counts a new connection, or returns `false` if the limit is reached.
     pub(super) fn try_enter(&self) -> bool {
         let entered = self
             .open
@@ -37,17 +36,18 @@ impl ConnectionCount {
     }
 }
 
-/// Bytes of requests that connections keep beyond their shares, over all loops.
+/// A memory budget for buffered requests, shared by all event loops. Each connection also has a
+/// small allowance of its own, which does not count against this budget.
 #[derive(Debug)]
 pub struct RequestBudget {
     used: AtomicUsize,
-    /// Connections that are not read from until there is room.
+    /// The number of connections whose reads are paused until memory is freed.
     waiting: AtomicUsize,
     max: usize,
 }
 
 impl RequestBudget {
-    /// Nothing used yet, of `max` bytes.
+    /// Creates a budget of `max` bytes.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
         let (used, waiting) = (AtomicUsize::new(0), AtomicUsize::new(0));
@@ -58,18 +58,18 @@ impl RequestBudget {
         self.used.load(Ordering::Relaxed) >= self.max
     }
 
-    /// Whether `bytes` may be reserved before they arrive. Half of the budget is never given away
-    /// so.
+    /// Returns whether `bytes` may be preallocated for an incoming request. This is allowed only if
+    /// at least half of the memory budget stays free.
     pub(super) fn has_plenty_for(&self, bytes: usize) -> bool {
         self.used.load(Ordering::Relaxed) + bytes <= self.max / 2
     }
 
-    /// Bytes to be given back before it is not used up any more.
+    /// Returns how many bytes must be freed to get below the limit.
     pub(super) fn over(&self) -> usize {
         (self.used.load(Ordering::Relaxed) + 1).saturating_sub(self.max)
     }
 
-    /// A connection kept `before` bytes beyond its share, and keeps `now`.
+    /// Records that one connection's use of the memory budget changed from `before` to `now` bytes.
     pub(super) fn change(&self, before: usize, now: usize) {
         if now >= before {
             self.used.fetch_add(now - before, Ordering::Relaxed);
@@ -87,18 +87,18 @@ impl RequestBudget {
         self.waiting.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Whether anybody waits, on any loop.
+    /// Returns whether a connection on any loop is waiting for memory.
     pub(super) fn is_awaited(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 }
 
-/// Bytes of responses that are made and not yet taken by the kernel, over all connections of one
+/// A memory budget for responses not yet handed to the kernel, shared by all connections of one
 /// kind.
 ///
-/// Above `max` it is tight: a connection that has unread responses is not served further, and
-/// consumers are given little at a time. Above one and a half times `max` it is exhausted: nobody
-/// is served, and connections that do not read what they asked for are closed.
+/// At `max` the budget is *tight*: connections with a backlog of responses are paused, and
+/// consumers get small responses. At 1.5 times `max` it is *exhausted*: no requests are served, and
+/// connections that do not read their responses are closed.
 #[derive(Debug)]
 pub struct AnswerBudget {
     used: AtomicUsize,
@@ -106,14 +106,14 @@ pub struct AnswerBudget {
 }
 
 impl AnswerBudget {
-    /// Nothing used yet, of `max` bytes.
+    /// Creates a budget with a soft limit of `max` bytes.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
         let used = AtomicUsize::new(0);
         Arc::new(Self { used, max })
     }
 
-    /// Bytes in use.
+    /// Returns the number of bytes in use.
     #[must_use]
     pub fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
@@ -127,7 +127,7 @@ impl AnswerBudget {
         self.used() >= self.max + self.max / 2
     }
 
-    /// What may still be handed to consumers.
+    /// Returns the free space left for responses to consumers.
     #[must_use]
     pub fn room(&self) -> AnswerRoom {
         let used = self.used();
@@ -137,12 +137,14 @@ impl AnswerBudget {
         }
     }
 
-    /// Counts a response that is on its way to another loop; that loop takes it off again.
+    /// Counts a response's record bytes against the memory budget while the response travels to
+    /// another event loop. The receiving loop must call [`Self::discharge`].
     pub fn charge(&self, response: &ApiResponse) {
         self.add(response.record_bytes());
     }
 
-    /// The response is where it belongs, and counted there.
+    /// Undoes [`Self::charge`] once the response has reached the event loop that owns its
+    /// connection.
     pub fn discharge(&self, response: &ApiResponse) {
         self.sub(response.record_bytes());
     }
@@ -157,17 +159,19 @@ impl AnswerBudget {
     }
 }
 
-/// How many bytes of records consumers may be given before the next look at the budget.
+/// A snapshot of the free space in the response budget.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AnswerRoom {
-    /// Until the budget is tight.
+    /// The bytes left in the memory budget for responses before its soft limit, at which consumers
+    /// get only small responses.
     pub plenty: usize,
-    /// Until it is exhausted.
+    /// The bytes left in the memory budget for responses before its hard limit, at which no more
+    /// requests are served.
     pub last: usize,
 }
 
 impl AnswerRoom {
-    /// Takes off what was given.
+    /// Subtracts `bytes` from the free space.
     pub fn take(&mut self, bytes: usize) {
         self.plenty = self.plenty.saturating_sub(bytes);
         self.last = self.last.saturating_sub(bytes);

@@ -1,24 +1,25 @@
 //! Shares out the process's file descriptors, so that clients can't take those that the log and the
 //! peers need.
 
-/// For the log's files, rings, peer links, the admin listener and standard streams. A node uses
-/// some thirty; a connection that is refused needs one for a moment.
+/// The file descriptors reserved for the log, rings, peer links, admin listener and standard
+/// streams. A node uses about 30, and a rejected connection briefly needs one.
 const OWN: usize = 96;
 
-/// Connections to controller listeners: peers, observers, tools.
+/// The maximum number of connections to controller listeners, from peers, observers and tools.
 const CONTROLLERS_MAX: usize = 1024;
 
 /// How many connections each kind of listener may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionShares {
-    /// Client listeners together.
+    /// The connection limit across all client listeners.
     pub clients: usize,
-    /// Controller listeners together.
+    /// The connection limit across all controller listeners.
     pub controllers: usize,
 }
 
 impl ConnectionShares {
-    /// Divides the `descriptors`. Warns if clients get fewer than `clients_wanted`.
+    /// Derives connection limits from the file descriptor limit. Warns if clients get fewer than
+    /// `clients_wanted`.
     #[must_use]
     pub fn within(descriptors: usize, clients_wanted: usize) -> Self {
         let shares = Self::of(descriptors, clients_wanted);
@@ -34,8 +35,9 @@ impl ConnectionShares {
         shares
     }
 
-    /// A quarter of what the node itself can spare goes to controller listeners, at least one
-    /// connection to each kind.
+    /// Divides the unreserved file descriptors between controller and client connections.
+    /// Controllers get up to a quarter, and clients get the rest, up to `clients_wanted`. Each side
+    /// gets at least one.
     fn of(descriptors: usize, clients_wanted: usize) -> Self {
         let spare = descriptors.saturating_sub(OWN);
         let controllers = (spare / 4).clamp(1, CONTROLLERS_MAX);

@@ -1,4 +1,4 @@
-//! For tests: a set with one client, under a clock that only the test moves.
+//! A test fixture: a connection set with one client and a manual clock.
 
 use super::{ConnectionSet, Origin};
 use crate::Limits;

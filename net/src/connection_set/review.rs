@@ -1,9 +1,10 @@
-//! Closes the connections that changed certificates, users or rules no longer allow.
+//! Revalidates open connections after certificates, users or ACL rules change.
 
 use super::{ConnectionSet, Open};
 use quorate_raft::Instant;
 
-/// Verifying thousands of certificates at once would hold up the loop. So it pauses after so many.
+/// The maximum number of connections revalidated at once, since verifying thousands of certificates
+/// would stall the loop.
 const REVIEWS_MAX: usize = 50;
 const PAUSE_MS: u64 = 10;
 

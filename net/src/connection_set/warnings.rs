@@ -1,5 +1,4 @@
-//! What is said of strangers in the log: a little of it at level info or warn, since they can cause
-//! as much as they like, and the rest at level debug. All of it is counted.
+//! Rate-limited logging of connection failures, so that untrusted clients cannot flood the log.
 
 use crate::ConnectionError;
 use quorate_problems::throttle::Throttle;
@@ -8,10 +7,10 @@ use quorate_security::SecurityError;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 
-/// How often lines of one kind may come.
+/// The rate limit window for each kind of log message.
 const INTERVAL_MS: u64 = 10_000;
 
-/// What has been said lately.
+/// One rate limiter for each kind of connection warning.
 pub(super) struct Warnings {
     broken: Throttle,
     refused: Throttle,
@@ -31,7 +30,7 @@ impl Default for Warnings {
 }
 
 impl Warnings {
-    /// A connection is closed for what it sent.
+    /// Logs that a connection is being closed for an invalid request.
     pub(super) fn broken(&mut self, now: Instant, socket: impl AsFd, error: &ConnectionError) {
         match self.broken.admit(now) {
             Some(suppressed) => {
@@ -47,7 +46,7 @@ impl Warnings {
         }
     }
 
-    /// Somebody is not let in.
+    /// Logs that a connection was rejected by TLS, authentication or authorization.
     pub(super) fn refused_entry(&mut self, now: Instant, socket: impl AsFd, error: &SecurityError) {
         let words = "refusing a connection";
         match self.entry.admit(now) {
@@ -59,7 +58,7 @@ impl Warnings {
         }
     }
 
-    /// Connections are closed because their requests did not arrive in time.
+    /// Logs that connections were closed because their requests arrived too slowly.
     pub(super) fn late(&mut self, now: Instant, connections: u64) {
         if let Some(suppressed) = self.late.admit(now) {
             let words = "closing connections whose request took too long to arrive";
@@ -67,7 +66,7 @@ impl Warnings {
         }
     }
 
-    /// A connection is closed at once because there are too many.
+    /// Logs that a connection was rejected by the connection limit.
     pub(super) fn refused(&mut self, now: Instant, socket: impl AsFd, open: usize) {
         if let Some(suppressed) = self.refused.admit(now) {
             let peer = peer_of(socket);
@@ -82,7 +81,7 @@ impl Warnings {
     }
 }
 
-/// The address of the other end.
+/// Returns the peer's IP address, or `0.0.0.0` if it is unavailable.
 pub(super) fn host_of(socket: impl AsFd) -> IpAddr {
     let name = rustix::net::getpeername(socket).ok().flatten();
     let address = name.and_then(|name| SocketAddr::try_from(name).ok());
@@ -91,7 +90,7 @@ pub(super) fn host_of(socket: impl AsFd) -> IpAddr {
     })
 }
 
-/// Who is at the other end; in words, as somebody may have left already.
+/// Formats the peer's address for logging, or returns "disconnected".
 fn peer_of(socket: impl AsFd) -> String {
     let name = rustix::net::getpeername(socket).ok().flatten();
     let address = name.and_then(|name| SocketAddr::try_from(name).ok());

@@ -1,5 +1,5 @@
-//! Tells a leader of Kafka where this voter is reached, and which levels of kraft.version it
-//! supports (KIP-853, UpdateRaftVoter). Quorate's nodes know it from each other's introduction.
+//! Sends UpdateRaftVoter (KIP-853) to an Apache Kafka leader, to report this voter's endpoint and
+//! supported `kraft.version` range. Quorate nodes exchange these in ApiVersions instead.
 
 use super::{Link, Peers};
 
@@ -7,22 +7,22 @@ use quorate_raft::{Epoch, ErrorCode, Instant, NodeId, Request};
 use quorate_wire::update_raft_voter::{SupportedRange, UpdateRaftVoterRequest};
 use quorate_wire::{ApiRequest, ApiResponse, KRAFT_VERSIONS, LeaderEndpoint};
 
-/// A leader that refuses for the moment is told again after this long.
+/// The retry interval for UpdateRaftVoter.
 const RETRY_MS: u64 = 2_000;
 
-/// What a leader still has to know.
+/// An UpdateRaftVoter that the leader has not acknowledged yet.
 #[derive(Debug)]
 pub(super) struct Announcement {
-    /// Its epoch.
+    /// The epoch of the leader to notify.
     epoch: Epoch,
     sent_at: Option<Instant>,
-    /// The peer and the correlation id of the request that is under way.
+    /// The peer and correlation ID of the request in flight.
     waits_for: Option<(NodeId, i32)>,
 }
 
 impl Peers {
-    /// Tells the leader of this epoch about this voter, if it is a node of Kafka. `None`: the
-    /// leader knows it.
+    /// Schedules an UpdateRaftVoter for the leader of `epoch`, if that is an Apache Kafka node.
+    /// `None` cancels it.
     pub fn announce_voter(&mut self, epoch: Option<Epoch>) {
         self.announcement = epoch.map(|epoch| Announcement {
             epoch,
@@ -31,7 +31,8 @@ impl Peers {
         });
     }
 
-    /// Sends the announcement ahead of a Fetch.
+    /// Queues an UpdateRaftVoter request ahead of the next Fetch, if it is time to send or retry
+    /// one.
     pub(super) fn announce(&mut self, now: Instant, index: usize) {
         let (Some(announcement), Some(own)) = (&mut self.announcement, &self.own) else {
             return;
@@ -70,7 +71,8 @@ impl Peers {
         }
     }
 
-    /// Whether this is the response to the announcement.
+    /// Handles the response if it belongs to the pending UpdateRaftVoter, and returns whether it
+    /// did.
     pub(super) fn is_announced(
         &mut self,
         from: NodeId,

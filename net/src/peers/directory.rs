@@ -1,7 +1,7 @@
-//! Who is in the quorum and where clients find them.
+//! The client endpoints of the quorum's nodes.
 //!
-//! Static voters name controller endpoints only; client endpoints are learnt from the peers
-//! themselves (DescribeCluster on their controller listener) and kept here.
+//! The voter configuration contains only controller endpoints. Client endpoints are learned by
+//! sending DescribeCluster to each peer's controller listener.
 
 use quorate_raft::{Endpoint, NodeId, VoterSet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,16 +11,17 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Directory {
     own_id: NodeId,
     own: Option<Endpoint>,
-    /// `None` if the node itself has named no endpoint.
+    /// The client endpoint of each peer, or `None` if the peer reported that it has none.
     learnt: BTreeMap<NodeId, Option<Endpoint>>,
-    /// Kafka's controllers and raft servers, which serve no producers and no consumers.
+    /// The peers that are Apache Kafka controllers or Raft servers, and therefore serve no
+    /// producers or consumers.
     without_clients: BTreeSet<NodeId>,
-    /// Nodes that the leader does not hear.
+    /// The nodes that the leader last reported no contact with.
     absent: BTreeSet<NodeId>,
 }
 
 impl Directory {
-    /// A directory that knows only this node, if it has a client listener.
+    /// Creates a table of client endpoints that contains only this node's endpoint, if it has one.
     #[must_use]
     pub fn new(own_id: NodeId, own: Option<Endpoint>) -> Self {
         Self {
@@ -32,7 +33,7 @@ impl Directory {
         }
     }
 
-    /// Takes whether a peer is one that may serve clients.
+    /// Records whether a peer is able to serve clients.
     pub fn meet(&mut self, id: NodeId, may_serve_clients: bool) {
         if may_serve_clients {
             self.without_clients.remove(&id);
@@ -42,14 +43,14 @@ impl Directory {
         }
     }
 
-    /// Whether a peer is one of Kafka's nodes.
+    /// Returns whether a peer is an Apache Kafka node.
     #[must_use]
     pub fn is_kafka(&self, id: NodeId) -> bool {
         self.without_clients.contains(&id)
     }
 
-    /// Where clients are sent while `leader` leads: to the leader, or to this node if that serves
-    /// none. `None` if it is not known where the leader serves them.
+    /// Returns the node to direct clients to: `leader`, or this node if the leader serves no
+    /// clients. Returns `None` if the endpoint is unknown.
     #[must_use]
     pub fn host_of(&self, leader: NodeId) -> Option<NodeId> {
         let host = match self.without_clients.contains(&leader) {
@@ -59,8 +60,10 @@ impl Directory {
         self.get(host).map(|_| host)
     }
 
-    /// Takes what peer `from` told. Of itself it knows best; what it says of others may be old, and
-    /// only fills gaps; and what it says of this node is not believed.
+    /// Merges the client endpoints reported by peer `from`.
+    ///
+    /// The endpoint of `from` itself is always replaced. Those of other peers are added only if
+    /// unknown. This node's own endpoint is never changed.
     pub fn learn(&mut self, from: NodeId, endpoints: Vec<(NodeId, Endpoint)>) {
         if from >= 0 {
             self.learnt.insert(from, None);
@@ -75,8 +78,8 @@ impl Directory {
         }
     }
 
-    /// Takes note of the nodes that the leader lists: the others are not there now. Followers do
-    /// not talk to each other, so only the leader knows where one has moved.
+    /// Updates known endpoints from the leader's node list and marks unlisted nodes as absent.
+    /// Followers do not talk to each other, so only the leader knows when one has moved.
     pub fn learn_presence(&mut self, leader: NodeId, listed: &[(NodeId, Endpoint)]) {
         for (id, endpoint) in listed {
             if let Some(known) = self.learnt.get_mut(id) {
@@ -91,13 +94,13 @@ impl Directory {
         self.absent = absent.copied().collect();
     }
 
-    /// Whether the leader did not hear a node when it was last asked.
+    /// Returns whether a node was missing from the leader's latest node list.
     #[must_use]
     pub fn is_absent(&self, id: NodeId) -> bool {
         self.absent.contains(&id)
     }
 
-    /// The client endpoint of a node.
+    /// Returns the client endpoint of a node.
     #[must_use]
     pub fn get(&self, id: NodeId) -> Option<&Endpoint> {
         if id == self.own_id {
@@ -107,7 +110,7 @@ impl Directory {
         }
     }
 
-    /// All known client endpoints, this node's among them.
+    /// Iterates over all known client endpoints, including this node's.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
         let own = self.own.as_ref().map(|endpoint| (self.own_id, endpoint));
         own.into_iter().chain(
@@ -117,7 +120,8 @@ impl Directory {
         )
     }
 
-    /// Whether the endpoint of every voter that has one is known.
+    /// Returns whether, for every voter, this node knows where to send clients if that voter
+    /// becomes leader.
     #[must_use]
     pub fn is_complete(&self, voters: &VoterSet) -> bool {
         voters
@@ -174,7 +178,7 @@ mod tests {
         assert_eq!(directory.host_of(2), None, "it is not known yet");
         directory.meet(2, false);
         assert_eq!(directory.host_of(2), Some(1));
-        // Another program took its place.
+        // A Quorate node replaces the Kafka node.
         directory.meet(2, true);
         directory.learn(2, vec![(2, endpoint(9093))]);
         assert_eq!(directory.host_of(2), Some(2));

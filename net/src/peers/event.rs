@@ -1,57 +1,57 @@
-//! What the links tell their owner.
+//! The events that peer links report to the event loop.
 
 use bytes::Bytes;
 use quorate_raft::{Endpoint, NodeId, RequestFailure, RequestId, Response};
 
-/// What came of a request, or was learnt on the way.
+/// The outcome of a request, or other information from a peer link.
 #[derive(Debug)]
 #[repr(u8)] // a plain tag is quicker to test
 pub enum PeerEvent {
     /// The peer responded.
     Response {
-        /// The id the request was sent to.
+        /// The node to which the request was sent.
         from: NodeId,
-        /// The request.
+        /// The ID of the request.
         id: RequestId,
-        /// Its response.
+        /// The decoded response.
         response: Response,
-        /// Records behind a Fetch response.
+        /// The payload of a Fetch or FetchSnapshot response.
         records: Bytes,
     },
     /// The request failed.
     Failed {
-        /// The id the request was sent to.
+        /// The node to which the request was sent.
         from: NodeId,
-        /// The request.
+        /// The ID of the request.
         id: RequestId,
-        /// How.
+        /// The reason for the failure.
         failure: RequestFailure,
     },
-    /// Some bytes of a response came, and not all of it.
+    /// Part of a response has been received.
     Arriving {
-        /// The id the request was sent to.
+        /// The node to which the request was sent.
         from: NodeId,
-        /// How many.
+        /// The number of bytes just received.
         bytes: usize,
     },
-    /// A peer has said what it is.
+    /// A new connection to a peer has completed its handshake.
     Met {
-        /// The id it was connected to by.
+        /// The ID of the node that the connection was meant to reach.
         id: NodeId,
-        /// Whether it is one of ours, which may serve clients.
+        /// Whether the peer is a Quorate node, and so may serve clients.
         is_quorate: bool,
     },
-    /// Client addresses of nodes, as the peer knows them.
+    /// A peer has reported the client endpoints that it knows.
     ClientEndpoints {
-        /// Who.
+        /// The reporting peer.
         from: NodeId,
-        /// By node.
+        /// The client endpoint of each node.
         endpoints: Vec<(NodeId, Endpoint)>,
     },
     /// The name of an endpoint has to be looked up. Pass the result to
     /// [`Peers::on_resolved`](super::Peers::on_resolved).
     Resolve {
-        /// The endpoint.
+        /// The endpoint to resolve.
         endpoint: Endpoint,
     },
 }

@@ -1,9 +1,8 @@
-//! The one way to ask the leader: requests follow each other on a link of their own, without
-//! waiting for responses.
+//! Forwards requests to the leader, pipelined on links separate from Raft traffic.
 //!
-//! Responses arrive in order, and the leader holds a change until it is committed. So nothing
-//! follows a change on its link, and the next request opens another one. Other requests share
-//! a link only with those of their API.
+//! Responses arrive in order, and the leader holds an administrative change until it commits. To
+//! avoid head-of-line blocking, each such change gets its own link. Other requests share a link
+//! only with requests of the same API.
 
 use super::Peers;
 use super::link::Forwards;
@@ -13,8 +12,8 @@ use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 
 #[doc(hidden)]
 impl Peers {
-    /// Sends `request` to the leader. It is not sent after `deadline`. The sender keeps the time:
-    /// a leader that hangs gives no result.
+    /// Forwards `request` to the leader, unless `deadline` passes first. The caller must enforce
+    /// its own timeout, because a hung leader yields no result.
     pub fn forward(
         &mut self,
         ring: &mut Ring,
@@ -40,14 +39,14 @@ impl Peers {
         }
     }
 
-    /// Takes the results since the last call, each with the id of its request.
+    /// Takes the ID and response of each finished forwarded request. `None` means that it failed.
     pub fn take_forwarded(&mut self) -> Vec<(u64, Option<ApiResponse>)> {
         std::mem::take(&mut self.forwarded)
     }
 }
 
 impl Peers {
-    /// The link that takes a further request. Closes those that are of no more use.
+    /// Finds a link to the leader that can carry another `api` request, and closes obsolete links.
     fn link_to_leader(&mut self, now: Instant, leader: &Peer, api: ApiKey) -> Option<usize> {
         let mut found = None;
         for index in 0..self.links.len() {
@@ -94,7 +93,7 @@ impl Peers {
         });
     }
 
-    /// Whether the link is still good.
+    /// Records the response to a forwarded request. Returns whether the link is still open.
     pub(super) fn on_forward_response(&mut self, index: usize, response: ApiResponse) -> bool {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let forwards = link.forwards.as_mut().expect("checked by the caller");

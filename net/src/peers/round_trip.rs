@@ -1,21 +1,25 @@
-//! Measures the round trip to the leader with the Fetches that a follower sends anyway.
+//! Estimates the round-trip time to the leader from a follower's regular Fetches.
 //!
-//! Queues and busy loops only ever add time. So the shortest round trip of a period counts.
+//! Queueing can only add time, so the estimate is the minimum over a measurement period.
 
 use super::Peers;
 use quorate_raft::Instant;
 use quorate_wire::ApiResponse;
 
-/// A period has at least this duration, and this many responses.
+/// The minimum duration of a measurement period.
 const PERIOD_MS: u64 = 1_000;
 const RESPONSES_MIN: u32 = 16;
 
-/// If all responses are large, the time includes the leader's work on them. It is about one
-/// microsecond for this many bytes of small records.
+/// The approximate rate at which the leader processes small records. It is used to subtract
+/// processing time when all responses are large.
 const BYTES_PER_US: u64 = 50;
 
-/// The disk rests while a large response is made, sent and checked. Frequent responses of each
-/// size count as the round trip beside it. The smaller size keeps a pipeline, but begins none.
+/// Lower bounds on the reported round-trip time when Fetch responses are often large. Each entry is
+/// `(response size in bytes, lower bound in microseconds)`.
+///
+/// The round-trip time decides whether Fetches are pipelined. Large responses benefit from
+/// pipelining just as a slow network does, because the disk idles while they are built, sent and
+/// verified. The first bound is high enough to keep pipelining on, but not to turn it on.
 const LARGE_AS_US: [(u64, u64); 2] = [(64 << 10, 400), (128 << 10, 800)];
 
 #[derive(Default)]
@@ -24,7 +28,7 @@ pub(crate) struct RoundTrip {
     responses: u32,
     shortest_us: u64,
     fewest_bytes: u64,
-    /// Responses of at least each size in [`LARGE_AS_US`].
+    /// The number of responses that reached each size in [`LARGE_AS_US`].
     large: [u32; 2],
 }
 
@@ -56,7 +60,8 @@ impl RoundTrip {
 }
 
 impl Peers {
-    /// The round trip to the leader, once for each period. Large responses count as a long one.
+    /// Returns the round-trip time to the leader, once per measurement period. Frequent large
+    /// responses raise the estimate.
     pub fn take_round_trip_us(&mut self) -> Option<u64> {
         let period = self.round_trip.as_mut()?;
         let is_over =

@@ -1,8 +1,8 @@
-//! Counts of what passes the links to peers. The raft loop writes them, and any thread reads them.
+//! Peer traffic counters, written by the Raft loop and readable from any thread.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The totals of all links since the start.
+/// The total peer traffic since startup.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 #[non_exhaustive]
@@ -11,20 +11,20 @@ pub struct Traffic {
     pub received_bytes: Total,
     /// Bytes that the sockets sent.
     pub sent_bytes: Total,
-    /// Requests, without those that set a link up.
+    /// Requests sent to peers, excluding handshakes.
     pub requests: Total,
-    /// Responses to these requests.
+    /// Responses received from peers, excluding handshakes.
     pub responses: Total,
     /// Bytes that the controller listeners received.
     #[doc(hidden)]
     pub accepted_received_bytes: Total,
-    /// Bytes that they sent.
+    /// Bytes that the controller listeners sent.
     #[doc(hidden)]
     pub accepted_sent_bytes: Total,
 }
 
 impl super::Peers {
-    /// Takes over the bytes of the connections that other nodes have opened.
+    /// Publishes the byte totals of connections accepted on controller listeners.
     #[doc(hidden)]
     pub fn count_accepted(&self, (received, sent): (u64, u64)) {
         (self.traffic.accepted_received_bytes.0).store(received, Ordering::Relaxed);
@@ -32,7 +32,8 @@ impl super::Peers {
     }
 }
 
-/// A count with one writer, which therefore needs no locked instruction.
+/// A counter that any thread may read but only one thread writes, so it needs no atomic
+/// read-modify-write.
 #[derive(Debug, Default)]
 pub struct Total(AtomicU64);
 
@@ -42,7 +43,7 @@ impl Total {
             .store(self.get().wrapping_add(count as u64), Ordering::Relaxed);
     }
 
-    /// The count.
+    /// Returns the current value.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)

@@ -1,4 +1,4 @@
-//! Raft requests, from the wire and to it.
+//! Converts Raft requests to and from their wire format.
 
 use super::Identity;
 use quorate_raft::{
@@ -11,27 +11,27 @@ use quorate_wire::{
     end_quorum_epoch as end, fetch, fetch_snapshot as snapshot, vote,
 };
 
-/// The longest that a replica's Fetch is held, whatever it asks for; Kafka's ask for 500 ms.
+/// The cap on a replica's Fetch wait time. Kafka replicas request 500 ms.
 const FETCH_WAIT_MAX_MS: i32 = 5_000;
 
-/// Records in one response to a replica, at most; one batch is always sent whole.
+/// The maximum record bytes in a response to a replica. A single batch is always sent whole.
 const FETCH_BYTES_MAX: i32 = 8 * 1024 * 1024;
 
-/// Bytes of a snapshot in one response, at most.
+/// The maximum snapshot bytes in one response.
 const SNAPSHOT_BYTES_MAX: i32 = 1024 * 1024;
 
-/// What a request on a controller listener is to the raft core.
+/// The result of converting a protocol request for the Raft core.
 #[derive(Debug, PartialEq)]
 pub enum FromWire {
-    /// A request for the core.
+    /// A valid Raft request.
     Raft(Request),
-    /// Refused, with this response, before it reached the core.
+    /// An invalid Raft request, with the error response to send.
     Refused(ApiResponse),
     /// Not a raft request.
     Other(ApiRequest),
 }
 
-/// The raft request in a request of the wire.
+/// Validates a protocol request and converts it for the Raft core.
 #[must_use]
 pub fn request_from_wire(identity: &Identity, request: ApiRequest) -> FromWire {
     match raft_request(identity, &request) {
@@ -41,7 +41,8 @@ pub fn request_from_wire(identity: &Identity, request: ApiRequest) -> FromWire {
     }
 }
 
-/// The request for the core, or the response that refuses it. `None`: it is no raft request.
+/// Converts a protocol request into a Raft request or an error response. Returns `None` if it is
+/// not a Raft request.
 #[inline]
 #[must_use]
 pub fn raft_request(
@@ -163,14 +164,15 @@ fn end_request(
     }))
 }
 
-/// Whether a Fetch asks for records only, to repair a log with them.
+/// Returns whether a Fetch requests records to repair a damaged log.
 #[must_use]
 pub fn repairs(request: &fetch::FetchRequest) -> bool {
     let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.any(|partition| partition.is_repair)
 }
 
-/// Asks any voter for committed records from an offset on, to repair a log with them.
+/// Builds a Fetch that asks any voter for committed records starting at `from`, to repair a damaged
+/// log.
 #[must_use]
 pub fn repair_request(identity: &Identity, from: Offset) -> ApiRequest {
     const BYTES: i32 = 1024 * 1024;
@@ -284,7 +286,8 @@ fn snapshot_request(
     }))
 }
 
-/// Says in a Fetch how long this replica had the records that it acknowledges, in us.
+/// Stores in a Fetch request how many microseconds this replica spent processing the previously
+/// fetched records.
 pub fn say_worked(request: &mut ApiRequest, us: u64) {
     if let ApiRequest::Fetch(fetch) = request {
         let mut partitions = fetch
@@ -297,7 +300,7 @@ pub fn say_worked(request: &mut ApiRequest, us: u64) {
     }
 }
 
-/// What [`say_worked`] said, if anything.
+/// Returns the follower's processing time from a Fetch, as set by [`say_worked`].
 #[must_use]
 pub fn worked_us(request: &ApiRequest) -> Option<u64> {
     let ApiRequest::Fetch(fetch) = request else {
@@ -311,7 +314,7 @@ fn voter_key(id: NodeId, directory_id: DirectoryId) -> Option<ReplicaKey> {
     (id >= 0).then_some(ReplicaKey { id, directory_id })
 }
 
-/// The leader's endpoint on the default listener, or on the first that it names.
+/// Returns the leader's endpoint for the default listener, or else its first endpoint.
 fn leader_endpoint(identity: &Identity, endpoints: &[LeaderEndpoint]) -> Option<Endpoint> {
     let named = endpoints
         .iter()
@@ -320,7 +323,7 @@ fn leader_endpoint(identity: &Identity, endpoints: &[LeaderEndpoint]) -> Option<
     Some(Endpoint::new(&endpoint.host, endpoint.port))
 }
 
-/// The wire's form of a request to `peer`.
+/// Converts a Raft request for `peer` to its wire format.
 #[must_use]
 pub fn request_to_wire(identity: &Identity, peer: &Peer, request: &Request) -> ApiRequest {
     let cluster_id = identity.known_cluster_id().map(str::to_owned);
@@ -447,12 +450,12 @@ fn named_endpoint(identity: &Identity, endpoint: Option<&Endpoint>) -> Vec<Leade
         .collect()
 }
 
-/// The records between two offsets of the wire, where -1 stands for none.
+/// Converts two wire offsets to a range, or `None` if they are unset (-1) or the range is empty.
 fn offset_range(first: Offset, end: Offset) -> Option<OffsetRange> {
     (first >= Offset(0) && end > first).then_some(OffsetRange { first, end })
 }
 
-/// The first offset and the end of a range, both -1 if there is none.
+/// Converts a range to two wire offsets, both -1 for `None`.
 fn range_to_wire(range: Option<OffsetRange>) -> (Offset, Offset) {
     range.map_or((Offset(-1), Offset(-1)), |range| (range.first, range.end))
 }

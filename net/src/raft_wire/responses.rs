@@ -1,4 +1,4 @@
-//! Raft responses, from the wire and to it.
+//! Converts Raft responses to and from their wire format.
 
 use super::Identity;
 use bytes::Bytes;
@@ -11,15 +11,17 @@ use quorate_wire::{
     end_quorum_epoch as end, fetch, fetch_snapshot as snapshot, vote,
 };
 
-/// The raft response in a response of the wire, with the records behind a Fetch; `None` if it is no
-/// response to a raft request, or does not speak of exactly one partition.
+/// Converts a protocol response into a Raft response and its record or snapshot bytes.
+///
+/// Returns `None` if it is not a Raft response or is malformed. A well-formed response has a
+/// top-level error or exactly one partition.
 #[must_use]
 pub fn response_from_wire(mut response: ApiResponse) -> Option<(Response, Bytes)> {
     raft_response(&mut response, &mut None)
 }
 
-/// As [`response_from_wire`]. It takes only the records out of `response`. `named` keeps the
-/// leader's address from one call to the next.
+/// Like [`response_from_wire`], but moves only the payload out of `response`. `named` caches the
+/// leader's endpoint between calls.
 #[inline]
 pub fn raft_response(
     response: &mut ApiResponse,
@@ -164,7 +166,7 @@ fn fetch_response(
             caught_up_ms_ago: u64::try_from(partition.caught_up_ms_ago).ok(),
         }),
         next_offset: (partition.next_offset.0 >= 0).then_some(partition.next_offset),
-        // With half an id it is an impossible one, and no response without a snapshot.
+        // A partly set ID is passed on as an invalid snapshot ID, not treated as absent.
         snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0)
             .then_some(OffsetAndEpoch::new(named.end_offset, named.epoch)),
     };
@@ -216,10 +218,10 @@ fn snapshot_response(response: &mut snapshot::FetchSnapshotResponse) -> Option<(
     Some((Response::FetchSnapshot(message), bytes))
 }
 
-/// The wire's form of a response, with `records` behind a Fetch.
+/// Converts a Raft response and its payload `records` to the wire format.
 ///
-/// `version` is the request's: the leader's endpoint goes into Fetch responses from 17 on, as
-/// Kafka's raft nodes do it.
+/// `version` is the request's version. As in Kafka, Fetch responses include the leader's endpoint
+/// from version 17.
 #[must_use]
 pub fn response_to_wire(
     identity: &Identity,

@@ -1,14 +1,18 @@
-//! The stamp of a raft message, from the wire and to it.
+//! Encodes and decodes *stamps*: the log history and version metadata that Quorate nodes attach to
+//! Raft messages.
 
 use quorate_client::outbound::SOFTWARE_NAME;
 use quorate_raft::{Epoch, FirstBatch, Gap, HistoryId, Landmarks, Names, Offset, Stamp};
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
 
-/// Releases whose nodes may open a connection without an introduction.
+/// The software version prefixes of the Quorate releases whose ApiVersions request may lack the
+/// `process` field. Such a node is recognized by its software name and version instead, and is
+/// assumed to read only log format version 0.
 const FIRST_RELEASES: [&str; 2] = ["0.1.", "0.2."];
 
-/// The stamp field of a raft request or response, in a reference of either kind.
+/// Borrows the `stamp` field (the sender's log compatibility metadata) of a Raft request or
+/// response, mutably or immutably.
 macro_rules! stamp_of {
     ($kind:ident, $message:expr, $($reference:tt)+) => {
         match $message {
@@ -22,7 +26,8 @@ macro_rules! stamp_of {
     };
 }
 
-/// Stands for no offset. The first voters of a log have offset -1.
+/// The sentinel for an absent offset. It cannot be -1, which is the offset of a log's initial voter
+/// set.
 const NOWHERE: Offset = Offset(-2);
 
 fn to_wire(stamp: Stamp) -> NodeStamp {
@@ -95,34 +100,40 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
     })
 }
 
-/// Puts a stamp on a raft request.
+/// Attaches `stamp` to a Raft request. This metadata identifies the sender's log and its supported
+/// format versions.
 pub fn stamp_request(request: &mut ApiRequest, stamp: Option<Stamp>) {
     if let (Some(field), Some(stamp)) = (stamp_of!(ApiRequest, request, &mut), stamp) {
         *field = to_wire(stamp);
     }
 }
 
-/// Puts a stamp on a raft response.
+/// Attaches `stamp` to a Raft response. This metadata identifies the sender's log and its supported
+/// format versions.
 pub fn stamp_response(response: &mut ApiResponse, stamp: Option<Stamp>) {
     if let (Some(field), Some(stamp)) = (stamp_of!(ApiResponse, response, &mut), stamp) {
         *field = to_wire(stamp);
     }
 }
 
-/// The stamp of a request, if it has one.
+/// Returns the metadata in a Raft request that identifies the sender's log and its supported format
+/// versions, if present.
 #[must_use]
 pub fn request_stamp(request: &ApiRequest) -> Option<Stamp> {
     stamp_of!(ApiRequest, request, &).and_then(from_wire)
 }
 
-/// The stamp of a response, if it has one.
+/// Returns the metadata in a Raft response that identifies the sender's log and its supported
+/// format versions, if present.
 #[must_use]
 pub fn response_stamp(response: &ApiResponse) -> Option<Stamp> {
     stamp_of!(ApiResponse, response, &).and_then(from_wire)
 }
 
-/// Stands for the stamps of a connection that began with `request`, if its requests have none.
-/// `None`: the sender is no Quorate node.
+/// Infers an older Quorate node's log compatibility metadata from its ApiVersions request. Older
+/// releases do not attach this metadata to their Raft messages.
+///
+/// Returns `None` if the sender is not recognized as a Quorate node.
 #[must_use]
 pub fn implied_stamp(request: &ApiVersionsRequest) -> Option<Stamp> {
     if let Some(process) = request.process.first() {

@@ -1,7 +1,7 @@
-//! Templates for the Fetches of a follower and the responses of a leader.
+//! Pre-encoded Fetch requests and responses, in which only a few numbers are patched.
 //!
-//! Each keeps the message from which the codec made it. That message gets the new numbers, and must
-//! then equal the next one. So a new field cannot be forgotten here.
+//! Each template keeps the message it was encoded from. It is reused only if that message, with the
+//! patched fields updated, equals the new one. So a newly added field cannot be overlooked here.
 
 use super::Identity;
 use super::requests::{request_to_wire, say_worked};
@@ -11,10 +11,10 @@ use quorate_raft::{FetchRequest, FetchResponse, Peer, Request, Response, Stamp};
 use quorate_wire::ApiResponse;
 use quorate_wire::template::Template;
 
-/// The first version with all fields that Quorate's nodes use.
+/// The lowest Fetch version that has all the fields that Quorate nodes use.
 const VERSION_MIN: i16 = 18;
 
-/// A template with its message, version and stamp. It serves one [`Identity`].
+/// A cached encoding of a Fetch request or response. It is valid for one [`Identity`] only.
 #[derive(Debug)]
 pub struct FetchTemplate<M> {
     last: Option<(M, i16, Option<Stamp>)>,
@@ -31,7 +31,8 @@ impl<M> Default for FetchTemplate<M> {
 }
 
 impl FetchTemplate<FetchRequest> {
-    /// The template for a request to a Quorate node. `None`: the codec must write it.
+    /// Encodes a Fetch request to a Quorate node, by patching the cached bytes of the previous
+    /// request where possible. Returns `None` if the regular encoder must be used.
     #[inline]
     pub fn of(
         &mut self,
@@ -86,7 +87,8 @@ impl FetchTemplate<FetchRequest> {
 }
 
 impl FetchTemplate<FetchResponse> {
-    /// The template for a response to a Quorate voter. `None`: the codec must write it.
+    /// Encodes a Fetch response to a Quorate voter, by patching the cached bytes of the previous
+    /// response where possible. Returns `None` if the regular encoder must be used.
     #[inline]
     pub fn of(
         &mut self,

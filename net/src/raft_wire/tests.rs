@@ -1,4 +1,5 @@
-//! Requests and responses survive the way to the wire and back, and foreign ones are refused.
+//! Tests that Raft messages round-trip, and that requests for another cluster or topic are
+//! rejected.
 
 use super::*;
 use bytes::Bytes;
@@ -143,7 +144,8 @@ fn end() -> Request {
     })
 }
 
-/// Conformance 147.
+/// Conformance 147. Checks that each kind of Raft request is unchanged by conversion to the wire
+/// format and back, including the offset and high watermark of a Fetch.
 #[test]
 fn requests_survive_the_way_to_the_wire_and_back() {
     for request in [vote(), begin(), end(), fetch(), fetch_snapshot()] {
@@ -154,7 +156,9 @@ fn requests_survive_the_way_to_the_wire_and_back() {
     }
 }
 
-/// Conformance 67, 91, 150, 171, 201.
+/// Conformance 67, 91, 150, 171, 201. Checks that Raft requests from another cluster get
+/// INCONSISTENT_CLUSTER_ID (104). A request without a cluster ID is rejected only if
+/// `cluster.id.strict` is set.
 #[test]
 fn another_clusters_request_is_answered_104_and_a_strict_node_wants_an_id() {
     let set_cluster_id = |wire: &mut ApiRequest, id: Option<&str>| {
@@ -202,7 +206,8 @@ fn is_104(from_wire: &FromWire) -> bool {
     code == ErrorCode::INCONSISTENT_CLUSTER_ID
 }
 
-/// Conformance 305.
+/// Conformance 305. Checks that a Vote request gets a top-level INVALID_REQUEST error if it names
+/// the wrong topic, two topics or none.
 #[test]
 fn another_topic_or_a_second_partition_is_malformed() {
     let identity = identity();
@@ -224,7 +229,8 @@ fn another_topic_or_a_second_partition_is_malformed() {
     }
 }
 
-/// Conformance 195.
+/// Conformance 195. Checks that a FetchSnapshot request for another topic gets
+/// UNKNOWN_TOPIC_OR_PARTITION.
 #[test]
 fn a_snapshot_of_another_topic_is_unknown() {
     let wire = request_to_wire(&identity(), &peer(), &fetch_snapshot());
@@ -264,7 +270,8 @@ fn a_piece_of_a_snapshot_keeps_its_place_and_its_bytes() {
     assert_eq!(&bytes[..], b"abc");
 }
 
-/// Conformance 306.
+/// Conformance 306. Checks that a Fetch response, including the leader's address, is unchanged by
+/// conversion to the wire format and back.
 #[test]
 fn a_fetch_answer_keeps_its_leader_divergence_and_records() {
     let message = FetchResponse {

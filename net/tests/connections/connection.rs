@@ -1,5 +1,5 @@
-//! The server's side of a connection, as a client sees it: what comes back, in which order, and
-//! what costs a client its connection.
+//! Tests the server side of a connection: response contents and order, backpressure, and the errors
+//! that close the connection.
 
 use bytes::Bytes;
 use quorate_net::{Connection, ConnectionError, Inbound, Limits, Slot};
@@ -84,7 +84,7 @@ fn answer(connection: &mut Connection, slot: Slot, cluster_id: &str) {
         .expect("every version can say it");
 }
 
-/// Correlation id and body of each response that is ready to leave.
+/// Drains the connection's output and returns the correlation id and body of each response.
 fn output_of(connection: &mut Connection, api: ApiKey, version: i16) -> Vec<(i32, ApiResponse)> {
     let mut input = quorate_wire::frame::FrameReader::new(1 << 20);
     while let Some(output) = connection.take_output() {
@@ -107,7 +107,7 @@ fn answered_ids(connection: &mut Connection) -> Vec<i32> {
     responses.into_iter().map(|(id, _)| id).collect()
 }
 
-/// A frame around bytes that need not be a request.
+/// Adds a frame length prefix to arbitrary bytes.
 fn raw_frame(content: &[u8]) -> Vec<u8> {
     let length = i32::try_from(content.len()).expect("short");
     [&length.to_be_bytes(), content].concat()
@@ -246,7 +246,7 @@ fn unread_answers_stop_the_reading_until_they_leave() {
     connection.received(&stream);
     let first = take(&mut connection).slot;
     let second = take(&mut connection).slot;
-    // Held back behind the first, it counts all the same.
+    // This response counts against the limit even while it is queued behind the first.
     answer(&mut connection, second, &"x".repeat(100));
     assert!(!connection.wants_input());
     answer(&mut connection, first, "a");
@@ -419,7 +419,7 @@ fn unknown_version_of_api_versions_is_answered_in_version_0() {
     for version in [6, 99, -1, i16::MAX] {
         let mut content = vec![0, 18];
         content.extend(version.to_be_bytes());
-        // What follows the correlation id belongs to a version that nobody here knows.
+        // The bytes after the correlation id have an unknown format and must not be parsed.
         content.extend([0, 0, 0, 7, 1, 2, 3, 4, 5]);
         let mut connection = connection(ListenerKind::Client);
         connection.received(&[raw_frame(&content), metadata_frame(8)].concat());
@@ -428,7 +428,8 @@ fn unknown_version_of_api_versions_is_answered_in_version_0() {
         let output = connection
             .take_output()
             .expect("answered without the caller");
-        // Length, correlation id, error 35, one API: 18 from 0 to 5.
+        // Length, correlation id, UNSUPPORTED_VERSION (35), and one API: ApiVersions (18), v0 to
+        // v5.
         let expected = [
             0, 0, 0, 16, 0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5,
         ];
@@ -462,7 +463,8 @@ fn each_listener_tells_what_it_serves() {
     }
 }
 
-/// Kafka adds only voters that support level 1.
+/// Checks that ApiVersions v4 advertises `kraft.version` 0 to 1, and that v3 omits the feature.
+/// Kafka only adds a voter that supports `kraft.version` 1.
 #[test]
 fn kraft_versions_0_and_1_are_advertised_to_clients_that_can_read_level_0() {
     let features = |version| {
@@ -494,7 +496,8 @@ fn cluster_id_without_node_id_is_invalid() {
     assert_eq!(answer, expected);
 }
 
-/// A thousand Fetches of eighty bytes could ask for a gigabyte at one moment.
+/// Fetch requests run one at a time, because a thousand 80-byte requests could otherwise demand a
+/// gigabyte of responses at once.
 #[test]
 fn a_fetch_waits_for_the_one_before_it_and_other_requests_do_not() {
     let fetch = |id| request_frame(&FetchRequest::default().into(), 12, id);
@@ -510,7 +513,7 @@ fn a_fetch_waits_for_the_one_before_it_and_other_requests_do_not() {
     blocked(&mut connection);
     answer(&mut connection, metadata, "a");
     blocked(&mut connection);
-    // It is read from all the same, a little: only so it shows whether the client is still there.
+    // The connection still reads a limited amount, which is the only way to detect a disconnect.
     assert!(connection.wants_input());
     connection.received(&vec![0; 64 << 10]);
     assert!(!connection.wants_input());
@@ -529,7 +532,7 @@ fn a_large_frame_is_refused_by_its_first_bytes_unless_it_brings_records() {
     };
     for (api, length, is_taken) in [
         (ApiKey::Produce, limits.frame_bytes_max, true),
-        // It is discarded, and gets MESSAGE_TOO_LARGE.
+        // This request is discarded and answered with MESSAGE_TOO_LARGE.
         (ApiKey::Produce, limits.frame_bytes_max + 1, true),
         (ApiKey::Produce, (100 << 20) + 1, false),
         (ApiKey::Metadata, limits.question_bytes_max, true),

@@ -1,4 +1,5 @@
-//! The client's side of a connection against the server's, and against peers that are not ours.
+//! Tests the client side of a connection against Quorate's server side, and against older or
+//! misbehaving peers.
 
 use quorate_client::outbound::{Outbound, OutboundError, UnsupportedVersion};
 use quorate_net::{Connection, Inbound, Limits};
@@ -17,7 +18,7 @@ fn controller() -> Connection {
     Connection::new(ListenerKind::Controller, Limits::default())
 }
 
-/// Carries what the client has to send to the server.
+/// Delivers the client's pending output to the server.
 fn deliver(outbound: &mut Outbound, server: &mut Connection) {
     while let Some(bytes) = outbound.take_output() {
         server.received(&bytes);
@@ -25,7 +26,7 @@ fn deliver(outbound: &mut Outbound, server: &mut Connection) {
     }
 }
 
-/// Carries what the server has to send to the client.
+/// Delivers the server's pending output to the client.
 fn deliver_back(server: &mut Connection, outbound: &mut Outbound) {
     while let Some(bytes) = server.take_output() {
         outbound.received(&bytes);
@@ -40,7 +41,7 @@ fn take(server: &mut Connection) -> Inbound {
         .expect("a whole request")
 }
 
-/// Negotiates with a server that answers as told.
+/// Negotiates API versions with a server that responds with `versions`.
 fn connected_to(versions: ApiVersionsResponse) -> (Outbound, Connection) {
     let mut outbound = Outbound::new("a client");
     let mut server = controller();
@@ -66,7 +67,7 @@ fn connected() -> (Outbound, Connection) {
     ))
 }
 
-/// What a peer tells that serves one API.
+/// Builds an ApiVersions response that advertises a single API.
 fn serving(api: ApiKey, min_version: i16, max_version: i16) -> ApiVersionsResponse {
     ApiVersionsResponse {
         api_keys: vec![ApiVersion {
@@ -94,7 +95,7 @@ fn vote(pre_vote: bool) -> ApiRequest {
     request.into()
 }
 
-/// A server's bytes: one response without a tagged header.
+/// Builds a response frame whose header has no tagged fields.
 fn response_frame(correlation_id: i32, body: &[u8]) -> Vec<u8> {
     let mut out = Writer::new();
     write_frame(&mut out, |out| -> Result<(), EncodeError> {
@@ -178,7 +179,8 @@ fn highest_common_version_is_spoken() {
     assert_eq!(outbound.version_of(ApiKey::Fetch), None);
 }
 
-/// Conformance 79.
+/// Conformance 79. Checks that a pre-vote is not sent to a peer whose Vote version lacks the
+/// `pre_vote` field. That peer would treat it as a real vote request.
 #[test]
 fn pre_vote_is_not_said_to_a_peer_that_would_take_it_for_a_vote() {
     let (mut outbound, mut server) = connected_to(serving(ApiKey::Vote, 0, 1));
@@ -197,7 +199,8 @@ fn pre_vote_is_not_said_to_a_peer_that_would_take_it_for_a_vote() {
     assert_eq!(take(&mut server).header.correlation_id, 2);
 }
 
-/// Conformance 301.
+/// Conformance 301. Checks that a request fails locally, as unsupported, if the peer does not
+/// advertise its API.
 #[test]
 fn api_that_the_peer_does_not_serve_is_refused() {
     let (mut outbound, _) = connected_to(serving(ApiKey::Fetch, 4, 18));
@@ -205,7 +208,8 @@ fn api_that_the_peer_does_not_serve_is_refused() {
     assert_eq!(refused, Err(UnsupportedVersion::Api { api: ApiKey::Vote }));
 }
 
-/// Conformance 149, 302.
+/// Conformance 149, 302. Checks that Fetch carries the replica ID in `replica_id` in version 14,
+/// and in `replica_state` in version 18.
 #[test]
 fn fetching_replica_is_said_where_the_version_has_it() {
     for (max_version, replica_id, in_state) in [(14, 3, -1), (18, -1, 3)] {
@@ -243,12 +247,12 @@ fn older_peer_is_asked_again_in_the_version_that_it_names() {
     let mut server = controller();
     deliver(&mut outbound, &mut server);
     let _first = take(&mut server);
-    // Error 35 in version 0: one API, 18 from 0 to 3.
+    // A v0 response with UNSUPPORTED_VERSION (35) and one API: ApiVersions (18), v0 to v3.
     outbound.received(&response_frame(0, &[0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 3]));
     assert_eq!(outbound.next_response(), Ok(None));
     deliver(&mut outbound, &mut server);
     assert_eq!(take(&mut server).header.api_version, 3);
-    // Version 3: no error, one API (Vote 0 to 2), no throttling, no tags.
+    // A v3 response with no error, one API (Vote v0 to v2), no throttling and no tagged fields.
     outbound.received(&response_frame(
         0,
         &[0, 0, 2, 0, 52, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0],
@@ -279,7 +283,7 @@ fn peer_that_refuses_every_version_ends_the_connection() {
 fn peer_that_refuses_what_it_names_is_not_asked_for_ever() {
     let mut outbound = Outbound::new("a client");
     for _ in 0..5 {
-        // Error 35, and yet: 18 from 0 to 5.
+        // The peer returns UNSUPPORTED_VERSION (35), although it advertises ApiVersions v0 to v5.
         outbound.received(&response_frame(0, &[0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5]));
         assert_eq!(outbound.next_response(), Ok(None));
     }

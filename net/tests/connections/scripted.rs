@@ -1,4 +1,4 @@
-//! Nodes that follow a script, on loopback ports.
+//! Mock nodes that listen on loopback ports and send scripted responses.
 
 use bytes::Bytes;
 use quorate_client::ClientOptions;
@@ -25,20 +25,21 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
-/// Of every scripted node's topic.
+/// The topic id reported by every scripted node.
 pub const TOPIC_ID: Uuid = Uuid([7; 16]);
 
-/// What a node does with a request.
+/// A scripted node's reaction to a request.
 pub enum Reply {
-    /// It sends this.
+    /// Sends this response.
     Answer(ApiResponse),
-    /// It closes the connection.
+    /// Closes the connection.
     Hangup,
-    /// It sends nothing, and reads on.
+    /// Sends no response and keeps reading requests.
     Silence,
 }
 
-/// A listening socket whose node is started later: nodes must know each other's ports.
+/// The listening socket of a scripted node. It is bound before the node starts, so that scripts can
+/// refer to each other's ports.
 pub struct Port(TcpListener);
 
 impl Port {
@@ -54,13 +55,15 @@ impl Port {
         ("127.0.0.1".to_owned(), self.number())
     }
 
-    /// Has the kernel take one connection and leave all others unanswered, as a dead host does.
+    /// Shrinks the listen backlog to one connection. Further connection attempts then get no reply,
+    /// as if the host were down.
     pub fn take_one_connection(&self) {
         rustix::net::listen(&self.0, 0).expect("a socket that listens");
     }
 
-    /// Serves one connection after the other; negotiation is done here, the rest by `script`. Each
-    /// request is told to the receiver first.
+    /// Spawns a thread that serves one connection at a time, passing every request except
+    /// ApiVersions to `script`. The returned channel receives each such request before its response
+    /// is sent.
     pub fn serve(
         self,
         kind: ListenerKind,
@@ -118,7 +121,7 @@ fn serve_one(
     }
 }
 
-/// Metadata with node i + 1 on the i-th port.
+/// Builds a Metadata response in which node `i + 1` listens on `ports[i]`.
 pub fn metadata(ports: &[u16], leader_id: i32) -> Reply {
     let broker = |(id, port): (i32, &u16)| MetadataBroker {
         node_id: id,
@@ -144,7 +147,7 @@ pub fn metadata(ports: &[u16], leader_id: i32) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The response to a Produce.
+/// Builds a Produce response.
 pub fn produced(error_code: ErrorCode, base_offset: i64) -> Reply {
     let partition = ProducePartitionResponse {
         error_code,
@@ -163,7 +166,7 @@ pub fn produced(error_code: ErrorCode, base_offset: i64) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The response to a Fetch: `records` in parts, and a log from 2 to 8.
+/// Builds a Fetch response with the chunks in `records`, log start offset 2 and high watermark 8.
 pub fn fetched(records: &[&'static str]) -> Reply {
     let records = records
         .iter()
@@ -185,7 +188,7 @@ pub fn fetched(records: &[&'static str]) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The response to a ListOffsets.
+/// Builds a ListOffsets response.
 pub fn listed(offset: i64) -> Reply {
     let partition = ListOffsetsPartitionResponse {
         offset: Offset(offset),
@@ -202,7 +205,7 @@ pub fn listed(offset: i64) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// DescribeCluster with node i + 1 on the i-th port.
+/// Builds a DescribeCluster response in which node `i + 1` listens on `ports[i]`.
 pub fn cluster(ports: &[u16], leader_id: i32) -> Reply {
     let broker = |(id, port): (i32, &u16)| DescribeClusterBroker {
         broker_id: id,
@@ -218,7 +221,7 @@ pub fn cluster(ports: &[u16], leader_id: i32) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// DescribeQuorum with nothing but a leader.
+/// Builds a DescribeQuorum response that sets only the leader id.
 pub fn quorum(leader_id: i32) -> Reply {
     let partition = DescribeQuorumPartitionResponse {
         leader_id,
@@ -235,7 +238,7 @@ pub fn quorum(leader_id: i32) -> Reply {
     Reply::Answer(response.into())
 }
 
-/// The response to an EndQuorumEpoch that is followed.
+/// Builds a successful EndQuorumEpoch response.
 pub fn epoch_ended() -> Reply {
     let topic = EndQuorumEpochTopicResponse {
         partitions: vec![EndQuorumEpochPartitionResponse::default()],
@@ -248,7 +251,7 @@ pub fn epoch_ended() -> Reply {
     Reply::Answer(response.into())
 }
 
-/// Options for a scripted node's topic.
+/// Returns client options for the scripted nodes' topic.
 pub fn options() -> ClientOptions {
     ClientOptions {
         topic: "a.topic".to_owned(),
@@ -256,7 +259,7 @@ pub fn options() -> ClientOptions {
     }
 }
 
-/// Options with which the first failure is the last.
+/// Returns client options with a zero deadline, which disables retries.
 pub fn impatient() -> ClientOptions {
     ClientOptions {
         deadline: Duration::ZERO,

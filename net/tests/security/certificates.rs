@@ -1,4 +1,4 @@
-//! Certificates and keys as people have them.
+//! Tests with the kinds of certificates and key formats that operators use in practice.
 
 use super::*;
 use rcgen::{BasicConstraints, ExtendedKeyUsagePurpose};
@@ -12,7 +12,7 @@ fn stores(keys: &str, trusted: &str) -> String {
     )
 }
 
-/// Writes a certificate with its key. Without `issuer` it signs itself.
+/// Writes a new certificate and its private key to `path`. It is self-signed if `issuer` is `None`.
 fn write(path: &str, parameters: &CertificateParams, issuer: Option<&Certificates>) {
     let key = KeyPair::generate().unwrap();
     let signed = match issuer {

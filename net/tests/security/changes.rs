@@ -1,4 +1,5 @@
-//! Files that change while a node runs, and what administrators may do to them.
+//! Tests for reloading the user and ACL files at runtime, and for validating administrators'
+//! changes to them.
 
 use super::*;
 use quorate_security::principal::Principal;
@@ -79,7 +80,7 @@ fn a_general_ssl_client_auth_is_not_for_those_who_log_in() {
     }
 }
 
-/// A login on an open connection counts by the users of its own time.
+/// Re-authentication uses the current user list, not the one from when the connection opened.
 #[test]
 fn a_removed_user_cannot_log_in_again() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "connections.max.reauth.ms=1000");
@@ -101,7 +102,7 @@ fn a_removed_user_cannot_log_in_again() {
         "does not exist",
     );
 
-    // Its time began with the login, not with the first request.
+    // The session lifetime starts at the login, not at the first request.
     security.note_login(Instant(0), Some(&login));
     let late = Instant(0).plus_ms(1001);
     let mut request = ApiRequest::from(MetadataRequest::default());
@@ -112,7 +113,7 @@ fn a_removed_user_cannot_log_in_again() {
     assert!(error.to_string().contains("has expired"), "{error}");
 }
 
-/// Nobody has to receive what he will refuse.
+/// The node must not buffer the body of a request that it is going to reject.
 #[test]
 fn a_request_before_the_login_is_refused_at_its_first_bytes() {
     let login = Login::new(Mechanism::ALL.into(), Box::new(Arc::default), 0);
@@ -163,7 +164,7 @@ fn what_fits_into_no_line_of_a_file_is_refused() {
     }
 }
 
-/// The right to vote is none to change users and rules.
+/// The `CLUSTER_ACTION` permission of a voter does not allow changing users or ACL rules.
 #[test]
 fn a_voter_changes_no_rules() {
     let voter = "allow CLUSTER_ACTION cluster 10.1.1.1 User:ANONYMOUS";
@@ -189,7 +190,8 @@ fn a_voter_changes_no_rules() {
     assert!(rights.has(Resource::Cluster, Operation::ClusterAction));
 }
 
-/// Neither by the list of all, nor by a known id.
+/// An unauthorized client cannot learn the topic name by listing all topics or by looking up its
+/// id.
 #[test]
 fn metadata_tells_no_name_that_was_not_asked_for() {
     let (_dir, guard) = guarded(OWN);

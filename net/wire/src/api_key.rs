@@ -1,4 +1,4 @@
-//! The keys of the APIs, and what the table in `messages.rs` says of each.
+//! API keys and their properties, generated from the table in `messages.rs`.
 
 use crate::messages::api_table;
 use crate::right::Operation::{
@@ -9,16 +9,16 @@ use quorate_raft::ErrorCode;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// Who connects to a listener.
+/// The kind of traffic that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ListenerKind {
-    /// Producers, consumers, tools.
+    /// A listener for producers, consumers and admin tools.
     Client,
-    /// Replicas, and tools that speak to controllers (KIP-919).
+    /// A listener for replicas, and for tools that talk to controllers (KIP-919).
     Controller,
 }
 
-// The words of the table.
+// Shorthands used in the API table.
 const NEVER: i16 = i16::MAX;
 const CLIENT: &[ListenerKind] = &[ListenerKind::Client];
 const CONTROLLER: &[ListenerKind] = &[ListenerKind::Controller];
@@ -39,7 +39,7 @@ macro_rules! api_keys {
     ($(#[$doc:meta] $api:ident = $key:literal, $file:ident::{$request:ident, $response:ident},
         $first:literal..=$last:literal $(decodes $decodes:literal)?, $flexible:expr,
         $listeners:ident, $right:expr, $denied:ident $refusal:ident;)*) => {
-        /// An API of Kafka's protocol that this package has a codec for.
+        /// A Kafka protocol API that this crate can encode and decode.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         pub enum ApiKey {
@@ -47,10 +47,10 @@ macro_rules! api_keys {
         }
 
         impl ApiKey {
-            /// All of them, ascending.
+            /// All supported APIs, in ascending key order.
             pub const ALL: [Self; [$($key),*].len()] = [$(Self::$api),*];
 
-            /// The API with this number, if there is a codec for it.
+            /// Returns the API with this numeric key, if it is supported.
             #[must_use]
             pub fn from_code(code: i16) -> Option<Self> {
                 match code {
@@ -59,28 +59,29 @@ macro_rules! api_keys {
                 }
             }
 
-            /// First version with compact lengths and tagged fields.
+            /// Returns the first version with compact lengths and tagged fields.
             #[inline]
             #[must_use]
             pub fn flexible_since(self) -> i16 {
                 match self { $(Self::$api => $flexible,)* }
             }
 
-            /// The right that a request needs, unless its fields ask for another one.
+            /// Returns the permission that this API requires by default. A particular request may
+            /// need a different one, depending on its contents.
             #[doc(hidden)]
             #[must_use]
             pub fn right(self) -> Option<Right> {
                 match self { $(Self::$api => $right,)* }
             }
 
-            /// The error for a principal that lacks the right.
+            /// Returns the error code for an unauthorized request.
             pub(crate) fn denied(self) -> ErrorCode {
                 match self { $(Self::$api => $denied,)* }
             }
         }
 
         impl ListenerKind {
-            /// The versions of `api` that it serves, if it serves any.
+            /// Returns the versions of `api` that this kind of listener serves, if any.
             #[must_use]
             pub fn versions(self, api: ApiKey) -> Option<RangeInclusive<i16>> {
                 match api {
@@ -94,22 +95,22 @@ macro_rules! api_keys {
 api_table!(api_keys);
 
 impl ApiKey {
-    /// Its number on the wire.
+    /// Returns the numeric API key.
     #[must_use]
     pub fn code(self) -> i16 {
         self as i16
     }
 
-    /// Whether the request header of `version` ends in a tagged section (header version 2).
+    /// Returns whether the request header for `version` has tagged fields (header version 2).
     #[must_use]
     pub fn request_header_has_tags(self, version: i16) -> bool {
         version >= self.flexible_since()
     }
 
-    /// Whether the response header of `version` ends in a tagged section (header version 1).
+    /// Returns whether the response header for `version` has tagged fields (header version 1).
     ///
-    /// Never for ApiVersions: a client that does not know what the server speaks must be able to
-    /// read its response (KIP-511).
+    /// ApiVersions never has them, because clients must parse its response before they know the
+    /// server's versions (KIP-511).
     #[must_use]
     pub fn response_header_has_tags(self, version: i16) -> bool {
         self != Self::ApiVersions && version >= self.flexible_since()

@@ -1,8 +1,7 @@
-//! Which APIs each kind of listener serves, and typed requests and responses of all of them.
+//! Typed requests and responses for all APIs, and the APIs that each kind of listener serves.
 //!
-//! As in Kafka the raft APIs are on controller listeners only: a stranger on a client listener
-//! cannot even say that it is a voter. Nothing here knows what a response should be, except that of
-//! ApiVersions.
+//! As in Kafka, Raft APIs are served only on controller listeners, so a client cannot pose as a
+//! voter. This module also builds the ApiVersions response.
 
 pub mod refusals;
 mod senders;
@@ -20,21 +19,23 @@ use std::sync::LazyLock;
 /// An API and the versions of it that a listener serves.
 pub type ServedApi = (ApiKey, RangeInclusive<i16>);
 
-/// Feature by which Quorate nodes know each other.
+/// The ApiVersions feature by which Quorate nodes recognize each other.
 pub const QUORATE_PEER_FEATURE: &str = "quorate.peer";
 
-/// Kafka's feature of voter sets in the log (KIP-853). A leader asks a new voter for it.
+/// The Kafka feature for voter sets stored in the log (KIP-853). A leader checks that a new voter
+/// supports it.
 pub const KRAFT_VERSION_FEATURE: &str = "kraft.version";
 
-/// The levels of [`KRAFT_VERSION_FEATURE`] that a node supports. Level 1 promises that the node
-/// follows a change of voters. Kafka adds a voter only if its node promises that.
+/// The supported levels of [`KRAFT_VERSION_FEATURE`]. Level 1 supports voter changes, and Kafka
+/// requires it of a new voter.
 pub const KRAFT_VERSIONS: RangeInclusive<i16> = 0..=1;
 
-/// First ApiVersions version whose clients can read a feature with lowest level 0 (KAFKA-17011).
+/// The first ApiVersions version in which a feature may be advertised with a minimum level of 0.
+/// Older clients cannot read such a feature (KAFKA-17011).
 const FEATURE_MIN_ZERO_SINCE: i16 = 4;
 
 impl ListenerKind {
-    /// What it serves, ascending by API.
+    /// Returns the APIs and versions that this kind of listener serves, sorted by key.
     #[must_use]
     pub fn apis(self) -> &'static [ServedApi] {
         static CLIENT: LazyLock<Vec<ServedApi>> = LazyLock::new(|| ListenerKind::Client.served());
@@ -52,7 +53,8 @@ impl ListenerKind {
     }
 }
 
-/// The response that refuses a request, by the last word of its row.
+/// Builds an error response. The first argument comes from the API's row in `api_table!` and
+/// selects which fields carry the error.
 macro_rules! refused {
     (code, $response:ident, $request:ident, $refusal:ident) => {
         $response {
@@ -85,20 +87,20 @@ macro_rules! api_enums {
             whole_message!($response, $api, false, $first..=[$($decodes,)? $last][0]);
         )*
 
-        /// A request, typed.
+        /// A decoded request body of any supported API.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum ApiRequest {
             $(#[doc = concat!("A ", stringify!($api), " request.")] $api($request),)*
         }
 
-        /// A response, typed.
+        /// A decoded response body of any supported API.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum ApiResponse {
             $(#[doc = concat!("A ", stringify!($api), " response.")] $api($response),)*
         }
 
         impl ApiRequest {
-            /// Its API.
+            /// Returns the API of the request.
             #[must_use]
             pub fn api(&self) -> ApiKey {
                 match self { $(Self::$api(_) => ApiKey::$api,)* }
@@ -114,16 +116,16 @@ macro_rules! api_enums {
                 }
             }
 
-            /// A request of this API in which every field has its default.
+            /// Creates a request for `api` with default field values.
             #[must_use]
             pub fn empty(api: ApiKey) -> Self {
                 match api { $(ApiKey::$api => Self::$api($request::default()),)* }
             }
 
-            /// Reads the body of a request.
+            /// Decodes a request body.
             ///
             /// # Errors
-            /// Whatever is wrong with the bytes, or a version without a codec.
+            /// Fails on malformed input or an unsupported version.
             pub fn decode(
                 api: ApiKey,
                 version: i16,
@@ -134,7 +136,7 @@ macro_rules! api_enums {
                 Ok(request)
             }
 
-            /// As [`Self::decode`], into the memory of this request.
+            /// Like [`Self::decode`], but reuses this request's allocations.
             #[doc(hidden)]
             pub fn decode_into(
                 &mut self,
@@ -151,33 +153,33 @@ macro_rules! api_enums {
                 match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
 
-            /// Appends the body.
+            /// Appends the encoded request body to `out`.
             ///
             /// # Errors
-            /// A value that this version cannot say.
+            /// Fails if a value cannot be represented in `version`.
             pub fn encode(&self, version: i16, out: &mut Writer) -> Result<(), EncodeError> {
                 match self { $(Self::$api(request) => request.encode(version, out),)* }
             }
         }
 
         impl ApiResponse {
-            /// Its API.
+            /// Returns the API of the response.
             #[must_use]
             pub fn api(&self) -> ApiKey {
                 match self { $(Self::$api(_) => ApiKey::$api,)* }
             }
 
-            /// A response of this API in which every field has its default.
+            /// Creates a response for `api` with default field values.
             #[doc(hidden)]
             #[must_use]
             pub fn empty(api: ApiKey) -> Self {
                 match api { $(ApiKey::$api => Self::$api($response::default()),)* }
             }
 
-            /// Reads the body of a response.
+            /// Decodes a response body.
             ///
             /// # Errors
-            /// Whatever is wrong with the bytes, or a version without a codec.
+            /// Fails on malformed input or an unsupported version.
             pub fn decode(
                 api: ApiKey,
                 version: i16,
@@ -188,7 +190,7 @@ macro_rules! api_enums {
                 Ok(response)
             }
 
-            /// As [`Self::decode`], into the memory of this response.
+            /// Like [`Self::decode`], but reuses this response's allocations.
             #[doc(hidden)]
             pub fn decode_into(
                 &mut self,
@@ -205,10 +207,10 @@ macro_rules! api_enums {
                 match self { $(Self::$api(body) => decode_message(body, version, reader),)* }
             }
 
-            /// Appends the body.
+            /// Appends the encoded response body to `out`.
             ///
             /// # Errors
-            /// A value that this version cannot say.
+            /// Fails if a value cannot be represented in `version`.
             pub fn encode(&self, version: i16, out: &mut Writer) -> Result<(), EncodeError> {
                 match self { $(Self::$api(response) => response.encode(version, out),)* }
             }
@@ -224,7 +226,7 @@ macro_rules! api_enums {
             impl TryFrom<ApiResponse> for $response {
                 type Error = ApiResponse;
 
-                /// The response back if it is one of another API.
+                /// Unwraps the response, or returns it as the error if it belongs to another API.
                 fn try_from(response: ApiResponse) -> Result<Self, ApiResponse> {
                     match response {
                         ApiResponse::$api(response) => Ok(response),
@@ -244,15 +246,18 @@ macro_rules! api_enums {
 
 api_table!(api_enums);
 
-/// More than the leader takes in one change of users or rules, so that it can say why it refuses.
+/// The maximum number of array elements decoded in a request that changes users or ACL rules.
+///
+/// It is higher than the number of changes that the leader accepts, so that an oversized request
+/// gets a helpful error instead of failing to decode.
 const ACCESS_CHANGE_ELEMENTS_MAX: usize = 100_000;
 
-/// A response may list all users or rules.
+/// The array element limit for responses that may list all users or ACL rules.
 const ACCESS_LIST_ELEMENTS_MAX: usize = 1_000_000;
 
 #[doc(hidden)]
 impl ApiKey {
-    /// Whether its requests change users or rules.
+    /// Returns whether this API changes users or ACL rules.
     #[must_use]
     pub fn changes_access(self) -> bool {
         matches!(
@@ -261,7 +266,7 @@ impl ApiKey {
         )
     }
 
-    /// Whether they change or list them.
+    /// Returns whether this API changes or lists users or ACL rules.
     #[must_use]
     pub fn is_about_access(self) -> bool {
         self.changes_access()
@@ -272,23 +277,23 @@ impl ApiKey {
     }
 }
 
-/// A request that a listener cannot take.
+/// An error for a malformed or unsupported request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// The listener does not serve this API.
     #[error("api key {api_key} is not served on a {kind:?} listener")]
     UnknownApi {
-        /// Number of the API.
+        /// The API key from the request header.
         api_key: i16,
         /// The listener's kind.
         kind: ListenerKind,
     },
-    /// The listener serves the API, in other versions.
+    /// The listener serves the API, but not this version.
     #[error("{api} version {version} is not served")]
     UnsupportedVersion {
-        /// The API.
+        /// The API of the message.
         api: ApiKey,
-        /// The version asked for.
+        /// The requested API version.
         version: i16,
     },
     /// The header is malformed.
@@ -297,19 +302,19 @@ pub enum RequestError {
     /// The body is malformed.
     #[error("malformed {api} request of version {version}: {error}")]
     Body {
-        /// The API.
+        /// The API of the message.
         api: ApiKey,
-        /// Its version.
+        /// The requested API version.
         version: i16,
-        /// What is wrong.
+        /// The underlying decoding error.
         error: DecodeError,
     },
 }
 
-/// Checks that `kind` serves what the header asks for.
+/// Checks that a listener of this kind serves the header's API and version.
 ///
 /// # Errors
-/// `UnknownApi` or `UnsupportedVersion`.
+/// Returns `UnknownApi` or `UnsupportedVersion`.
 pub fn check_served(kind: ListenerKind, header: &RequestHeader) -> Result<ApiKey, RequestError> {
     let api_key = header.api_key;
     let unknown = RequestError::UnknownApi { api_key, kind };
@@ -344,10 +349,10 @@ pub fn decode_request(
     })
 }
 
-/// The response to an ApiVersions request of a version that is served.
+/// Builds the response to an ApiVersions request of a supported version.
 ///
-/// 42 if the client names a cluster without a node or a node without a cluster (v5). Whether they
-/// are the right ones the caller must judge.
+/// The error is INVALID_REQUEST if only one of the cluster ID and node ID is set (v5). The caller
+/// must check their values.
 #[must_use]
 pub fn api_versions_response(
     kind: ListenerKind,
@@ -367,8 +372,8 @@ pub fn api_versions_response(
     }
 }
 
-/// The response to an ApiVersions request of a version that is not served; written in version 0, so
-/// that every client can read it and learn the right version (KIP-511).
+/// Builds the response to an ApiVersions request of an unsupported version. Encode it in version 0,
+/// which every client can read (KIP-511).
 #[must_use]
 pub fn api_versions_unsupported(kind: ListenerKind) -> ApiVersionsResponse {
     let own = kind
@@ -384,8 +389,8 @@ pub fn api_versions_unsupported(kind: ListenerKind) -> ApiVersionsResponse {
 
 fn to_api_version((api, versions): &ServedApi) -> ApiVersion {
     let min_version = match api {
-        // Nobody is served in 0 to 2, but librdkafka before 2.11.1 does not compress unless they
-        // are named (KAFKA-18659). Kafka names them as well.
+        // Versions 0 to 2 are not served, but librdkafka before 2.11.1 disables compression unless
+        // they are advertised (KAFKA-18659). Kafka advertises them too.
         ApiKey::Produce => 0,
         _ => *versions.start(),
     };
@@ -414,7 +419,7 @@ fn supported_feature(name: &str, levels: RangeInclusive<i16>) -> SupportedFeatur
 }
 
 impl ApiRequest {
-    /// Takes the request out of a place that is used again.
+    /// Moves the request out, leaving a placeholder.
     #[doc(hidden)]
     #[must_use]
     pub fn take(&mut self) -> Self {
@@ -423,14 +428,14 @@ impl ApiRequest {
 }
 
 impl ApiResponse {
-    /// Takes the response out of a place that is used again.
+    /// Moves the response out, leaving a placeholder.
     #[doc(hidden)]
     #[must_use]
     pub fn take(&mut self) -> Self {
         std::mem::replace(self, Self::empty(ApiKey::Heartbeat))
     }
 
-    /// The bytes of records in a response to a Fetch; 0 for other responses.
+    /// Returns the payload size of a Fetch, GetKey or FetchState response, or 0 for other APIs.
     #[doc(hidden)]
     #[must_use]
     pub fn record_bytes(&self) -> usize {

@@ -1,4 +1,4 @@
-//! The machinery of all codecs: the primitive types, and the macro that makes a message of them.
+//! The codec's building blocks: primitive types, and the macro that generates messages from them.
 
 pub(crate) mod error;
 pub(crate) mod field;

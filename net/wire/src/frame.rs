@@ -1,8 +1,8 @@
-//! Splits a stream of bytes into frames.
+//! Splits a byte stream into frames, for both clients and servers.
 //!
-//! A frame is an int32 length and that many bytes. Both sides of a connection use this. Memory for
-//! a large frame is reserved as its bytes arrive, unless the caller has a budget for all of it.
-//! `connection.rs` makes requests of them.
+//! A frame is an int32 length followed by that many bytes. Small frames share a buffer, while a
+//! large frame gets its own. The length is untrusted, so that buffer grows only as bytes arrive. A
+//! caller with enough memory budget can instead preallocate it and receive directly into it.
 
 use crate::Writer;
 use bytes::{Buf, Bytes, BytesMut};
@@ -10,37 +10,38 @@ use bytes::{Buf, Bytes, BytesMut};
 /// Size of the length before each frame, in bytes.
 pub const LENGTH_SIZE: usize = 4;
 
-/// Default bound for a frame: a batch of 8 MiB and what goes around it.
+/// The default frame size limit: an 8 MiB batch plus overhead.
 pub const FRAME_BYTES_MAX: usize = 9 << 20;
 
-/// Size of the first reservation for received bytes. Small requests share it.
+/// The initial size of the input buffer, which small frames share.
 const INPUT_BYTES_MIN: usize = 16 << 10;
 
-/// A frame of this length has memory of its own. Its records may stay there.
+/// The size from which a frame gets its own allocation, so that its records can be kept without
+/// copying.
 #[doc(hidden)]
 pub const LARGE_FRAME_BYTES: usize = 64 << 10;
 
-/// A stream that cannot be cut into frames. There is no way to go on with it.
+/// An invalid frame length, after which the stream cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// A length below zero.
+    /// The frame's length prefix is negative.
     #[error("the frame has the negative length {length}")]
     Negative {
-        /// The length.
+        /// The length declared in the input.
         length: i32,
     },
-    /// A length above the bound for what the frame holds.
+    /// The frame exceeds the size limit.
     #[error("{}", too_large(*length, *bytes_max))]
     TooLarge {
-        /// The length.
+        /// The length declared in the input.
         length: usize,
-        /// The bound.
+        /// The size limit that was exceeded.
         bytes_max: usize,
     },
 }
 
 fn too_large(length: usize, bytes_max: usize) -> String {
-    // A handshake or an alert of TLS begins so.
+    // These are the first bytes of a TLS handshake or alert.
     match length >> 16 {
         0x1603 | 0x1503 => "the bytes belong to TLS: the other side encrypts this connection, and \
                             this side does not. Use the same security.protocol on both"
@@ -49,23 +50,23 @@ fn too_large(length: usize, bytes_max: usize) -> String {
     }
 }
 
-/// What can be said of a frame before all of it is there.
+/// The information available from the first bytes of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameStart {
-    /// Bytes in the frame, its length not counted; at least 2.
+    /// The frame size without the length prefix, at least 2.
     pub length: usize,
-    /// Its first two bytes: in a request the API key.
+    /// The first two bytes of the frame, which in a request are the API key.
     pub first_int16: i16,
-    /// Whether all of it is there.
+    /// Whether the entire frame has been received.
     pub is_whole: bool,
 }
 
-/// Received bytes that are not a whole frame yet.
+/// A buffer that reassembles received bytes into frames.
 #[derive(Debug)]
 pub struct FrameReader {
     /// The next frame, if it is a large one.
     large: Option<Large>,
-    /// The bytes after that.
+    /// The buffered input, following the large frame if there is one.
     input: BytesMut,
     input_bytes_min: usize,
     /// Bytes of a discarded frame that are still to come.
@@ -77,16 +78,19 @@ pub struct FrameReader {
 struct Large {
     length: usize,
     first_int16: i16,
-    /// Empty while it is lent.
+    /// The bytes of the frame received so far. Empty while the caller has taken the buffer to
+    /// receive directly into it.
     bytes: Vec<u8>,
-    /// It has room for its whole length.
+    /// Whether the buffer has been preallocated to the full frame length.
     is_reserved: bool,
-    /// The bytes that had arrived when it was last lent.
+    /// How many bytes of the frame had arrived when [`FrameReader::lend`] last handed its buffer to
+    /// the caller.
     lent: usize,
 }
 
 impl Large {
-    /// Takes its part of `bytes`, and returns the rest. It grows to twice of what was received.
+    /// Appends the bytes that belong to this frame and returns the rest. Capacity grows to at most
+    /// twice the received size.
     fn fill<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let (own, rest) = bytes.split_at(bytes.len().min(self.length - self.bytes.len()));
         let needed = self.bytes.len() + own.len();
@@ -100,13 +104,14 @@ impl Large {
 }
 
 impl FrameReader {
-    /// Takes larger frames from now on.
+    /// Raises the frame size limit to at least `frame_bytes_max`.
     #[doc(hidden)]
     pub fn raise_limit(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = self.frame_bytes_max.max(frame_bytes_max);
     }
 
-    /// An empty one. Frames above `frame_bytes_max`, their length not counted, are refused.
+    /// Creates a reader that rejects frames larger than `frame_bytes_max`, excluding the length
+    /// prefix.
     #[must_use]
     pub fn new(frame_bytes_max: usize) -> Self {
         Self {
@@ -118,7 +123,7 @@ impl FrameReader {
         }
     }
 
-    /// Takes in bytes of the stream.
+    /// Buffers bytes received from the stream.
     pub fn received(&mut self, bytes: &[u8]) {
         let (discarded, bytes) = bytes.split_at(self.discarding.min(bytes.len()));
         self.discarding -= discarded.len();
@@ -134,7 +139,8 @@ impl FrameReader {
         self.find_large();
     }
 
-    /// Small frames share buffers of this size. A large one pays if the frames are kept.
+    /// Sets the size of the buffers that small frames share. Larger buffers help if frames are
+    /// retained.
     #[doc(hidden)]
     pub fn share_buffers_of(&mut self, bytes: usize) {
         self.input_bytes_min = bytes;
@@ -159,9 +165,10 @@ impl FrameReader {
         }
     }
 
-    /// The buffer of a large frame that is arriving, with room up to its end. Receive into it, and
-    /// pass it to [`Self::give_back`]. `may_reserve` gets the bytes that have arrived, and the
-    /// length.
+    /// Lends out the buffer of an incomplete large frame, preallocated to its full size. Receive
+    /// into it, then call [`Self::give_back`].
+    ///
+    /// `may_reserve(received, length)` decides whether preallocation is allowed.
     #[doc(hidden)]
     #[inline]
     pub fn lend(&mut self, may_reserve: impl FnOnce(usize, usize) -> bool) -> Option<Vec<u8>> {
@@ -174,10 +181,10 @@ impl FrameReader {
         })
     }
 
-    /// Takes back the buffer of [`Self::lend`].
+    /// Accepts the buffer that [`Self::lend`] handed out, with the newly received bytes.
     ///
     /// # Panics
-    /// If nothing was lent.
+    /// Panics if no buffer is lent out.
     #[doc(hidden)]
     pub fn give_back(&mut self, mut bytes: Vec<u8>) {
         let large = self
@@ -192,10 +199,10 @@ impl FrameReader {
         large.bytes = bytes;
     }
 
-    /// The next whole frame, without its length.
+    /// Returns the next complete frame without its length prefix.
     ///
     /// # Errors
-    /// As soon as a wrong length is there; the stream is lost then.
+    /// Fails as soon as an invalid length is received.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         let frame = if self.large.is_some() {
             self.large
@@ -213,10 +220,10 @@ impl FrameReader {
         Ok(frame)
     }
 
-    /// The frame that has begun, once its length and the first two bytes in it are there.
+    /// Returns the next frame's length and first two bytes once they have arrived.
     ///
     /// # Errors
-    /// As [`FrameReader::next_frame`].
+    /// See [`FrameReader::next_frame`].
     #[inline]
     pub fn peek(&self) -> Result<Option<FrameStart>, FrameError> {
         if let Some(large) = &self.large {
@@ -238,14 +245,14 @@ impl FrameReader {
         }))
     }
 
-    /// Bytes received and not handed out.
+    /// Returns the number of received bytes not yet returned as frames.
     #[must_use]
     pub fn buffered(&self) -> usize {
         let arrived = |large: &Large| LENGTH_SIZE + large.bytes.len().max(large.lent);
         self.large.as_ref().map_or(0, arrived) + self.input.len()
     }
 
-    /// As [`Self::buffered`], but a frame that has all its room counts as a whole.
+    /// Like [`Self::buffered`], but counts a preallocated frame at its full size.
     #[doc(hidden)]
     #[must_use]
     pub fn held(&self) -> usize {
@@ -255,19 +262,19 @@ impl FrameReader {
         }
     }
 
-    /// Whether the stream stands between two frames.
+    /// Returns whether the reader is at a frame boundary with nothing buffered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.large.is_none() && self.input.is_empty() && !self.is_discarding()
     }
 
-    /// The bytes that have arrived after the length of a frame that is too large.
+    /// Returns the bytes received so far of an oversized frame, without its length prefix.
     #[doc(hidden)]
     pub fn arrived(&self) -> &[u8] {
         self.input.get(LENGTH_SIZE..).unwrap_or_default()
     }
 
-    /// Drops the next frame, which has `length` bytes, also those that are still to come.
+    /// Discards the next frame of `length` bytes, including bytes that have yet to arrive.
     #[doc(hidden)]
     pub fn discard(&mut self, length: usize) {
         let there = self.input.len().min(LENGTH_SIZE + length);
@@ -281,7 +288,7 @@ impl FrameReader {
         self.discarding > 0
     }
 
-    /// Length of the frame that has begun.
+    /// Returns the validated length prefix of the next frame, if it has arrived.
     fn announced(&self) -> Result<Option<usize>, FrameError> {
         let Some(length) = self.input.first_chunk::<LENGTH_SIZE>() else {
             return Ok(None);
@@ -301,13 +308,13 @@ impl FrameReader {
     }
 }
 
-/// Appends a frame: `write` writes what stands in it.
+/// Appends a length-prefixed frame whose contents `write` produces.
 ///
 /// # Errors
-/// Those of `write`; nothing was appended then.
+/// Returns the error from `write`, leaving `out` unchanged.
 ///
 /// # Panics
-/// If the frame is larger than 2^31 - 1 bytes: what is written is bounded long before.
+/// Panics if the frame exceeds `i32::MAX` bytes, far above the limits that callers enforce.
 pub fn write_frame<E>(
     out: &mut Writer,
     write: impl FnOnce(&mut Writer) -> Result<(), E>,

@@ -1,8 +1,12 @@
-//! Kafka's messages and frames, in both directions and without I/O.
+//! Encodes and decodes Kafka protocol messages and frames, without I/O.
 //!
-//! `messages.rs` has the table of all APIs. Each API's file is a table of its fields: name, type,
-//! versions and default, as in Kafka's schemas. Nothing here judges values. Nothing here allocates
-//! more than the received bytes pay for.
+//! [`frame`] splits a byte stream into frames. Each frame holds a header and a body, which decodes
+//! into an [`ApiRequest`] or [`ApiResponse`]. Every API has a module that declares its fields with
+//! their types, versions and defaults, mirroring Kafka's schemas. Quorate's extensions use tags
+//! from 10000 and API keys from 16000.
+//!
+//! Input is untrusted, so allocation is bounded by a multiple of the bytes received. The codec
+//! checks only the encoding, and leaves the validation of values to its callers.
 #![forbid(unsafe_code)]
 
 mod api_key;
@@ -33,6 +37,6 @@ pub use messages::common::{
 };
 pub use messages::*;
 
-/// The api key of a request that secured nodes serve without a row in the table of APIs.
+/// The API key of DescribeClientQuotas, which nodes serve although it has no [`ApiKey`] variant.
 #[doc(hidden)]
 pub const DESCRIBE_CLIENT_QUOTAS: i16 = 48;

@@ -1,11 +1,11 @@
-//! Kafka's operations and resources, of which rights are made.
+//! Kafka's ACL operations and resource types.
 
-/// The right to an operation on a resource.
+/// A permission to perform an operation on a resource.
 pub type Right = (Resource, Operation);
 
 macro_rules! operations {
     ($($(#[$doc:meta])* $name:ident = $code:literal $word:literal,)*) => {
-        /// What a principal does to a resource.
+        /// An operation that ACL rules can allow or deny.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(i8)]
         pub enum Operation {
@@ -16,7 +16,7 @@ macro_rules! operations {
             #[doc(hidden)]
             pub const EACH: &[Self] = &[$(Self::$name,)*];
 
-            /// Kafka's name of it.
+            /// Returns Kafka's name for the operation.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $word,)* }
@@ -26,19 +26,19 @@ macro_rules! operations {
 }
 
 operations! {
-    /// Everything.
+    /// All operations.
     All = 2 "ALL",
     /// Read records.
     Read = 3 "READ",
     /// Append records.
     Write = 4 "WRITE",
-    /// Has no effect here: there is one topic.
+    /// Create topics. This has no effect, because there is only one topic.
     Create = 5 "CREATE",
     /// Delete consumer groups and their offsets.
     Delete = 6 "DELETE",
     /// Change voters, leadership, users and rules.
     Alter = 7 "ALTER",
-    /// See how things are.
+    /// Read metadata and status.
     Describe = 8 "DESCRIBE",
     /// Vote and replicate.
     ClusterAction = 9 "CLUSTER_ACTION",
@@ -46,12 +46,12 @@ operations! {
     DescribeConfigs = 10 "DESCRIBE_CONFIGS",
     /// Change the settings of the log.
     AlterConfigs = 11 "ALTER_CONFIGS",
-    /// Has no effect here: WRITE is enough.
+    /// Produce idempotently. This has no effect, because WRITE is sufficient.
     IdempotentWrite = 12 "IDEMPOTENT_WRITE",
 }
 
 impl Operation {
-    /// The operation of this name, however it is spelt.
+    /// Looks up an operation by name, ignoring case and underscores.
     #[doc(hidden)]
     #[must_use]
     pub fn find(word: &str) -> Option<Self> {
@@ -60,13 +60,13 @@ impl Operation {
         Self::EACH.iter().find(is_it).copied()
     }
 
-    /// The operation with Kafka's number.
+    /// Looks up an operation by its Kafka protocol code.
     #[must_use]
     pub fn of_code(code: i8) -> Option<Self> {
         Self::EACH.iter().copied().find(|one| *one as i8 == code)
     }
 
-    /// A principal that may do one of these may do this as well.
+    /// Returns the operations whose permission implies this one.
     #[doc(hidden)]
     #[must_use]
     pub fn implied_by(self) -> &'static [Self] {
@@ -78,10 +78,10 @@ impl Operation {
     }
 }
 
-/// What a right is about.
+/// The type of resource to which a permission applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resource {
-    /// The quorum.
+    /// The cluster as a whole.
     Cluster,
     /// The log's topic.
     Topic,

@@ -1,31 +1,37 @@
-//! A Fetch, its response and a Produce mostly differ from the last one only in a few numbers and in
-//! their records. A template has all other bytes.
+//! A fast path for encoding and decoding messages that resemble the previous one.
 //!
-//! The codec makes each template, and says where the `[varies]` fields of its tables stand. Any
-//! other difference takes the codec again. `tests/templates.rs` compares both ways.
+//! Consecutive Fetch requests, Fetch responses and Produce requests usually differ only in a few
+//! integers and their records. A template caches all the other bytes.
+//!
+//! The regular codec produces each template and records the positions of its `[varies]` fields. Any
+//! other difference falls back to the codec. `tests/templates.rs` checks that both paths agree.
 
 use crate::codec::places::{CORRELATION, NUMBERS, Places, RECORDS};
 use crate::{ApiRequest, ApiResponse, Reader, RequestHeader, Writer};
 use bytes::Bytes;
 
-/// A longer message, without its records, gets no template.
+/// The maximum size of a message whose encoding is cached for reuse, excluding its records.
 const BYTES_MAX: usize = 512;
 
-/// The bytes of a message, without its records and their length.
+/// The cached encoding of a message, used to encode or decode similar messages quickly.
+///
+/// Consecutive Fetch or Produce messages usually differ only in their records and in a few integer
+/// fields, such as offsets. Those parts are replaced, and all other bytes are reused.
 #[derive(Debug, Default)]
 pub struct Template {
-    /// Empty if there is no template.
+    /// The cached bytes, or empty if nothing is cached.
     bytes: Vec<u8>,
-    /// The end of each number in `bytes`; 0 if it is absent.
+    /// The end position in `bytes` of each integer field that may be overwritten, or 0 if the
+    /// cached message lacks that field.
     ends: [u16; NUMBERS],
-    /// Where the records stand in `bytes`; at their end if there are none.
+    /// The position in `bytes` at which the records belong, or the end if there are none.
     records_at: usize,
     has_records: bool,
     is_flexible: bool,
 }
 
 impl Template {
-    /// No message is like the last one.
+    /// Discards the cached message.
     pub fn clear(&mut self) {
         self.bytes.clear();
     }
@@ -51,7 +57,8 @@ impl Template {
         }
     }
 
-    /// `reader` has read `frame`, which is `request` with its header.
+    /// Caches `frame` if it is a Fetch or Produce request. `reader` must have just decoded it into
+    /// `request`.
     pub fn keep_request(
         &mut self,
         frame: &[u8],
@@ -72,7 +79,8 @@ impl Template {
         }
     }
 
-    /// `reader` has read `frame`, which is `response` with its header.
+    /// Caches `frame` if it is a Fetch response. `reader` must have just decoded it into
+    /// `response`.
     pub fn keep_response(
         &mut self,
         frame: &[u8],
@@ -93,8 +101,8 @@ impl Template {
         }
     }
 
-    /// Takes the body that `encode` writes: a Fetch or its response, with one partition, from
-    /// version 12 on.
+    /// Caches the body that `encode` writes, which must be a single-partition Fetch request or
+    /// response of version 12 or later.
     pub fn keep_body<E>(
         &mut self,
         encode: impl FnOnce(&mut Writer) -> Result<(), E>,
@@ -104,7 +112,8 @@ impl Template {
         encode(&mut out).map(|()| self.keep(out.as_bytes(), &out.places, true))
     }
 
-    /// Makes the last request that of `frame`. After `None`, the codec must read the frame.
+    /// Decodes `frame` by updating the previous request in place. Returns `None` if the regular
+    /// decoder must be used.
     #[inline]
     pub fn read_request(
         &mut self,
@@ -133,7 +142,8 @@ impl Template {
         }
     }
 
-    /// The same for a response of the same version. Returns its correlation id.
+    /// Decodes `frame` by updating the previous response, which must have the same version. Returns
+    /// the correlation ID, or `None` if the regular decoder must be used.
     #[inline]
     pub fn read_response(&mut self, frame: &Bytes, response: &mut ApiResponse) -> Option<i32> {
         let (ApiResponse::Fetch(fetch), gap, mut id) = (response, self.gap(frame)?, 0) else {
@@ -152,7 +162,8 @@ impl Template {
         Some(id)
     }
 
-    /// The bytes that the records of `frame` must take.
+    /// Returns how many bytes longer `frame` is than the cached message, which is stored without
+    /// its records. Returns `None` if `frame` is shorter or nothing is cached.
     #[inline(always)]
     fn gap(&self, frame: &[u8]) -> Option<usize> {
         frame
@@ -161,8 +172,8 @@ impl Template {
             .filter(|_| !self.bytes.is_empty())
     }
 
-    /// Copies a number of `frame` to `number`, and to the template, so that both can be compared
-    /// whole.
+    /// Reads an integer field from `frame` into `number`. Also copies the field into the cached
+    /// message, so that a later bytewise comparison with `frame` ignores it.
     #[inline(always)]
     fn read<const N: usize, T: Number<N>>(
         &mut self,
@@ -183,7 +194,7 @@ impl Template {
         }
     }
 
-    /// The records of `frame`, if all its other bytes are those of the template.
+    /// Returns the records of `frame` if the rest of the frame is identical to the cached message.
     #[inline]
     fn records(&self, frame: &Bytes, gap: usize) -> Option<Bytes> {
         let (before, after) = self.bytes.split_at(self.records_at);
@@ -199,7 +210,10 @@ impl Template {
             .then(|| frame.slice(reader.position()..before.len() + gap))
     }
 
-    /// Puts a number in. `None`: the template lacks the place, and the number is not the default.
+    /// Overwrites an integer field in the cached message.
+    ///
+    /// If the cached message omits that field, it can only represent `default`. Any other value
+    /// then returns `None`.
     #[inline(always)]
     fn set<const N: usize, T: Number<N>>(
         &mut self,
@@ -220,7 +234,8 @@ impl Template {
         }
     }
 
-    /// Makes it a Fetch with these numbers. After `None`, the codec must write the message.
+    /// Overwrites the frequently changing fields of the cached Fetch request. Returns `None` if the
+    /// regular encoder must be used.
     #[inline]
     pub fn set_request(
         &mut self,
@@ -234,7 +249,8 @@ impl Template {
         self.set(4, wall_ms, Some(0)).map(|()| &*self)
     }
 
-    /// The same for a response.
+    /// Overwrites the frequently changing fields of the cached Fetch response. Returns `None` if
+    /// the regular encoder must be used.
     #[inline]
     pub fn set_response(
         &mut self,
@@ -246,10 +262,11 @@ impl Template {
         self.set(2, held_us, Some(-1)).map(|()| &*self)
     }
 
-    /// Appends the message, with these records if it is a response.
+    /// Appends the cached message to `out`. If the message is a Fetch response, `records` is
+    /// inserted into it.
     ///
     /// # Panics
-    /// If the records have 2 GiB.
+    /// Panics if the records total 2 GiB or more.
     #[inline]
     pub fn write(&self, records: &[Bytes], out: &mut Writer) {
         let (before, after) = self.bytes.split_at(self.records_at);
@@ -263,7 +280,7 @@ impl Template {
     }
 }
 
-/// A template knows the places of only one partition.
+/// Returns the only element of `list`, or `None` if it does not have exactly one.
 #[inline(always)]
 fn only<T>(list: &mut [T]) -> Option<&mut T> {
     if let [only] = list { Some(only) } else { None }

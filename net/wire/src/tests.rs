@@ -1,5 +1,5 @@
-//! Tests of all codecs at once: against a second implementation, against what Kafka itself sent,
-//! and against bytes that mean harm.
+//! Tests all codecs against a second implementation, frames captured from Kafka, and malformed
+//! input.
 
 mod golden;
 mod hostile;

@@ -1,11 +1,12 @@
-//! The thread that hashes passwords. A hash takes milliseconds, and no loop may wait so long.
+//! The worker thread for password hashing, which takes milliseconds and would stall an event loop.
 
 use crate::worker::Worker;
 use std::sync::mpsc::{Receiver, sync_channel};
 
 pub(crate) static WORKER: Worker = Worker::named("passwords");
 
-/// Has the thread do `work`. If too much waits, the receiver is closed without a result.
+/// Runs `work` on the hashing thread. If the queue is full, the receiver disconnects without a
+/// result.
 pub(crate) fn later<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Receiver<T> {
     let (sender, result) = sync_channel(1);
     WORKER.queue(move || drop(sender.send(work())));

@@ -1,17 +1,17 @@
-//! Short names for the owners of certificates (`ssl.principal.mapping.rules`).
+//! Maps certificate subjects to user names (`ssl.principal.mapping.rules`).
 
 use crate::SecurityError;
 use crate::node::principal::Principal;
 use crate::tls::certificate::Details;
 use regex::Regex;
 
-/// Rules of which the first that matches counts.
+/// An ordered list of principal mapping rules. The first match wins.
 #[derive(Clone, Debug)]
 pub(super) struct NameRules(Vec<NameRule>);
 
 #[derive(Clone, Debug)]
 enum NameRule {
-    /// The whole name as it is.
+    /// Keeps the subject unchanged.
     Default,
     Replace {
         pattern: Regex,
@@ -58,7 +58,7 @@ impl NameRules {
         Ok(Self(rules))
     }
 
-    /// The user of a certificate, if a rule matches.
+    /// Returns the principal for a certificate, if a rule matches.
     pub(super) fn principal(&self, details: &Details) -> Option<Principal> {
         let user = |subject| self.short(subject).map(|name| format!("User:{name}"));
         let (name, former) = (user(&details.subject), user(&details.former_subject));
@@ -67,7 +67,7 @@ impl NameRules {
         Some(Principal { name, former })
     }
 
-    /// The short name, if a rule matches.
+    /// Maps a subject to a user name, if a rule matches.
     pub(super) fn short(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| match rule {
             NameRule::Default => Some(name.to_owned()),
@@ -79,7 +79,7 @@ impl NameRules {
     }
 }
 
-/// The text before the next slash without a backslash, and the text behind that slash.
+/// Splits `text` at the first unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (at, c) in text.char_indices() {
@@ -91,7 +91,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// `$1` as `${1}`, so that letters behind it are not taken for a part of the group's name.
+/// Rewrites `$1` as `${1}`, so that following letters are not parsed as part of the capture group's
+/// name.
 fn with_braces(by: &str) -> String {
     let mut text = String::new();
     let mut rest = by;

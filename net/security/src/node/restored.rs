@@ -1,4 +1,4 @@
-//! Keeps the records of a backup closed until their access rules are back.
+//! Keeps restored records inaccessible until their ACL rules are back in place.
 
 use super::logged::backups::SavedAccess;
 use super::rewrite::replace;
@@ -8,15 +8,17 @@ use crate::settings::NodeSettings;
 use std::path::Path;
 use std::{fs, io};
 
-/// A file in a data directory, from a restore until the first start. It is empty, unless the log
-/// has the rules of a quorum with an authorizer.
+/// The marker file that exists between a restore and the first start. It is non-empty if the
+/// restored log came with ACL rules or requires an authorizer.
 const RESTORED_NAME: &str = "quorate-restored";
 
-/// Has the node of a restored data directory wait for its file of rules, if it would be open
-/// without one. A backup has the records, but not the rules that guarded them. Returns that file.
+/// Makes a restored node refuse clients until it has an ACL file, which backups do not contain.
+///
+/// This applies only with an authorizer and `allow.everyone.if.no.acl.found`, where a missing file
+/// would allow everyone. Returns the path of the ACL file in that case, and otherwise `None`.
 ///
 /// # Errors
-/// The directory cannot be written.
+/// Fails if the directory cannot be written.
 #[doc(hidden)]
 pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Option<&'a Path>> {
     let file = settings.rules_file.as_deref();
@@ -30,18 +32,20 @@ pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Op
     replace(&dir.join(LOADED_NAME), &files.lines()).map(|()| Some(file))
 }
 
-/// Has the first start repeat [`demand_rules`]. Its security settings may be others than those of
-/// the restore.
+/// Records in `dir` that a backup was just restored.
+///
+/// The node then repeats [`demand_rules`] at its first start, because it may start with other
+/// security settings than the restore command had.
 ///
 /// # Errors
-/// The directory cannot be written.
+/// Fails if the directory cannot be written.
 #[doc(hidden)]
 pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
     let text = if saved.is_guarded { "rules\n" } else { "" };
     replace(&dir.join(RESTORED_NAME), text)
 }
 
-/// Carries out [`note_restore`], if this is the first start after it.
+/// Runs the checks deferred by [`note_restore`], if this is the first start after a restore.
 pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
     let note = dir.join(RESTORED_NAME);
     if !note.exists() {

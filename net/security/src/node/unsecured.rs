@@ -9,7 +9,7 @@ const OFF: &str = "access rules are off on this node. Set authorizer.class.name"
 pub(super) const NO_LOGIN: &str = "this node has no listener with a login, so it does not read its \
                         users.txt. Change that file with `quorate user --file`";
 
-/// The response of a node that has neither users nor rules.
+/// Returns the SECURITY_DISABLED response to a request about users or ACL rules.
 #[must_use]
 pub fn answer_without_security(request: &ApiRequest) -> ApiResponse {
     let text = match request {

@@ -1,5 +1,5 @@
-//! The code for quorums whose nodes keep all users and rules in their files. Such nodes have no
-//! common truth, so they compare their files, and lock themselves if one is missing.
+//! Support for quorums that keep users and ACL rules in per-node files. There is no single source
+//! of truth, so nodes compare their files, and a node stops serving if one is missing.
 
 mod changes;
 mod lockout;

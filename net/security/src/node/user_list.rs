@@ -9,8 +9,8 @@ use quorate_wire::describe_user_scram_credentials::{
 };
 use std::collections::BTreeSet;
 
-/// `all` gives the names of all users. `iterations` says how often a password was hashed, if the
-/// user has one for this mechanism.
+/// Builds a DescribeUserScramCredentials response. `all` returns every user name, and `iterations`
+/// returns the iteration count of a credential if it exists.
 pub(super) fn describe_users<'a>(
     request: &'a DescribeUserScramCredentialsRequest,
     all: impl FnOnce() -> BTreeSet<&'a str>,

@@ -1,4 +1,4 @@
-//! What a certificate says: whose it is, who signed it, and until when it counts.
+//! Extracts the subject, issuer, validity and key usage from X.509 certificates.
 
 use crate::SecurityError;
 use rustls::pki_types::CertificateDer;
@@ -7,7 +7,7 @@ use x509_parser::asn1_rs::Tag;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// The attributes that have names in RFC 2253. All others are written as numbers.
+/// The attributes that have keywords in RFC 2253. All others are written as OIDs.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -20,30 +20,30 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
 ];
 
-/// Whether a subject can have an attribute of this name.
+/// Returns whether `name` is an RFC 2253 attribute keyword, such as `CN`.
 pub(crate) fn is_keyword(name: &str) -> bool {
     KEYWORDS.iter().any(|(_, keyword)| *keyword == name)
 }
 
-/// What a certificate says.
+/// The fields of an X.509 certificate that this crate uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Details {
-    /// Its owner, as Java writes the name.
+    /// The subject, formatted as Java does.
     pub(crate) subject: String,
-    /// Its owner, as release 0.2.0 wrote the name: T61String and BMPString were numbers.
+    /// The subject as release 0.2.0 formatted it, with T61String and BMPString values in hex.
     pub(crate) former_subject: String,
-    /// Its CN, if it has no DNS name.
+    /// The common name, if the certificate has no DNS subject alternative name.
     pub(crate) host_by_name: Option<String>,
-    /// Its version is 3, the only one that rustls takes from the other side.
+    /// Whether the certificate is X.509 v3, the only version that rustls accepts from a peer.
     pub(crate) is_version_3: bool,
-    /// The uses that its extensions allow.
+    /// Whether the key usage extensions allow server authentication.
     pub(crate) is_for_servers: bool,
     pub(crate) is_for_clients: bool,
-    /// Its key may sign. Java refuses it otherwise, and rustls does not.
+    /// Whether the key usage allows signatures. Java requires this, but rustls does not.
     pub(crate) may_sign: bool,
-    /// Who signed it.
+    /// The distinguished name of the issuer.
     pub(crate) issuer: String,
-    /// The time in which it counts, in seconds since 1970.
+    /// The start of the validity period, in Unix seconds.
     pub(crate) not_before_s: i64,
     pub(crate) not_after_s: i64,
 }
@@ -79,7 +79,7 @@ impl Details {
         })
     }
 
-    /// Why it does not count now.
+    /// Returns an error if the certificate is expired or not yet valid at `now_s`.
     pub(crate) fn fault_at(&self, now_s: i64) -> Option<SecurityError> {
         let subject = &self.subject;
         if now_s > self.not_after_s {
@@ -94,7 +94,7 @@ impl Details {
     }
 }
 
-/// Reads the value of an attribute, if it is a text.
+/// A function that decodes an attribute value as a string, if possible.
 type TextOf = fn(&AttributeTypeAndValue<'_>) -> Option<String>;
 
 fn plain_text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
@@ -115,7 +115,7 @@ fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     }
 }
 
-/// The name in the form of `X500Principal.getName`, which Kafka's rules are written for.
+/// Formats a name like Java's `X500Principal.getName`, which is what Kafka ACLs expect.
 fn name(name: &X509Name<'_>, text_of: TextOf) -> String {
     let parts: Vec<_> = name.iter_rdn().collect();
     let part = |rdn: &&x509_parser::x509::RelativeDistinguishedName<'_>| {
@@ -173,7 +173,7 @@ mod tests {
         Details::read(parameters.self_signed(&key).unwrap().der()).unwrap()
     }
 
-    /// The expected names are Java's.
+    /// Checks that certificate subjects are formatted exactly as Java formats them.
     #[test]
     fn names_are_written_as_java_writes_them() {
         let email = DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]);
@@ -195,7 +195,8 @@ mod tests {
         assert_eq!(details(&names).subject, r"CN=a\=b\#c\+d,O=Ex\, Inc");
     }
 
-    /// The expected names are those of Java 25.
+    /// Checks that T61String and BMPString subjects are decoded as in Java 25, and that their older
+    /// hex form is still available.
     #[test]
     fn older_kinds_of_strings_are_texts_and_keep_their_former_names() {
         for (value, subject, former) in [

@@ -10,10 +10,10 @@ use pkcs12::pbe_params::{self, Pkcs12PbeParams};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha1::Sha1;
 
-/// More would delay a start for long.
+/// The maximum key derivation iteration count, which bounds the delay at startup.
 const ITERATIONS_MAX: i32 = 10_000_000;
 
-/// The remedy for a key in a form that is not read.
+/// The hint shown for a key in an unsupported format.
 pub(crate) const CONVERT_KEY: &str = "Convert it: openssl pkcs8 -topk8 -v2 aes256 -in OLD -out NEW";
 
 pub(crate) fn decrypt(
@@ -44,7 +44,8 @@ pub(crate) fn decrypt(
         })
 }
 
-/// The parts of a key in PBE-SHA1-3DES, which Kafka needs before Java 19.
+/// Parses a private key encrypted with PBE-SHA1-3DES into its encryption parameters and ciphertext.
+/// Kafka needs keys in this format before Java 19.
 fn as_for_java(der: &[u8]) -> Option<(Pkcs12PbeParams, Vec<u8>)> {
     let key = pbe_params::EncryptedPrivateKeyInfo::from_der(der).ok()?;
     let algorithm = key.encryption_algorithm;

@@ -1,4 +1,4 @@
-//! Certificates and keys as PEM text. In a configuration file such a text stands in one line.
+//! Parses PEM certificates and keys, including the single-line form used in configuration files.
 
 use super::encrypted_key::{CONVERT_KEY, decrypt};
 use crate::SecurityError;
@@ -7,11 +7,11 @@ use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
 
-/// Each block of a text with its label. What stands between the blocks has no meaning, but a
-/// block whose first line is a comment does not count.
+/// Iterates over the label and DER bytes of each PEM block. Skips text between blocks, and blocks
+/// whose first line is commented out.
 ///
-/// rustls knows few labels, and wants the markers on lines of their own. So each block gets the
-/// form of a certificate for it.
+/// rustls supports few labels and needs the markers on separate lines, so each block is rewrapped
+/// as a certificate for decoding.
 fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityError>> {
     let parts = text.split("-----BEGIN ");
     let blocks = parts.clone().zip(parts.skip(1));
@@ -41,14 +41,14 @@ fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityEr
         })
 }
 
-/// Whether the last line of a text begins or ends with the mark of a comment.
+/// Returns whether the last line of `text` starts or ends with a comment marker.
 fn ends_in_comment(text: &str) -> bool {
     let line = text.rsplit(['\n', '\r']).next().unwrap_or(text).trim();
     let marks = ["#", ";", "//"];
     (marks.iter()).any(|mark| line.starts_with(mark) || line.ends_with(mark))
 }
 
-/// All certificates of a text, in their order.
+/// Parses all certificates in PEM text, in order.
 pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
     let mut found = Vec::new();
     for (label, der) in blocks(text).collect::<Result<Vec<_>, _>>()? {
@@ -71,7 +71,7 @@ pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, S
     Ok(found)
 }
 
-/// The private key of a text.
+/// Parses the first private key in PEM text, decrypting it if needed.
 pub(crate) fn private_key(
     text: &str,
     password: Option<&str>,

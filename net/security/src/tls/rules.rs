@@ -1,4 +1,4 @@
-//! Refuses certificates that their chain alone would admit: revoked ones, and those of other names.
+//! Checks certificates against revocation lists and allowed names.
 
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
@@ -7,8 +7,11 @@ use rustls::server::ParsedCertificate;
 use std::collections::BTreeSet;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
-/// The checks of `quorate.ssl.crl.location` and `quorate.ssl.allowed.*`, for a program's own
-/// listeners too. They come after the check of the chain, and do not replace it.
+/// Additional checks for a peer's certificate: revocation lists and allowed names.
+///
+/// A node configures them with `quorate.ssl.crl.location` and `quorate.ssl.allowed.*`. An
+/// application can also use them on its own listeners. They supplement chain validation and do not
+/// replace it.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct CertificateRules {
@@ -18,11 +21,12 @@ pub struct CertificateRules {
 }
 
 impl CertificateRules {
-    /// `crl` has revocation lists in PEM, or one in DER. A certificate needs one of `common_names`,
-    /// and must be valid for one of `host_names`. An empty list of names allows all.
+    /// Creates the rules. `crl` holds revocation lists in PEM, or one in DER. A certificate must
+    /// have one of `common_names` and be valid for one of `host_names`. An empty list allows any
+    /// name.
     ///
     /// # Errors
-    /// If `crl` has no whole list, or a host name is none.
+    /// Fails if `crl` contains no complete list or a host name is invalid.
     pub fn new(
         crl: Option<&[u8]>,
         common_names: &[String],
@@ -38,10 +42,10 @@ impl CertificateRules {
         })
     }
 
-    /// Checks certificates in DER. The other side's own one comes first.
+    /// Checks a chain of DER certificates, leaf first.
     ///
     /// # Errors
-    /// The reason for the refusal.
+    /// Returns the reason for rejecting the chain.
     pub fn check(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
         self.check_revocation(chain)?;
         if self.common_names.is_empty() && self.host_names.is_empty() {
@@ -63,7 +67,8 @@ impl CertificateRules {
         }
     }
 
-    /// A serial number counts whoever has signed its list, so no list is left out by mistake.
+    /// Rejects a chain that contains a revoked serial number. The CRL's issuer is ignored, so that
+    /// no list is skipped by mistake.
     pub(crate) fn check_revocation(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
         for der in chain.iter().filter(|_| !self.revoked_serials.is_empty()) {
             let (_, one) = parse_x509_certificate(der.as_ref()).map_err(unreadable)?;

@@ -1,4 +1,4 @@
-//! Kafka's keys for certificates (`ssl.*`): from a configuration to what TLS needs.
+//! Loads key stores, trust stores and TLS options from Kafka's `ssl.*` settings.
 
 use super::certificate::Details;
 use super::pem;
@@ -13,10 +13,10 @@ use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Gives the value of a key, if it is set.
+/// A callback that returns the value of a configuration key, if it is set.
 pub type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
 
-/// All keys that are read here.
+/// The supported Kafka `ssl.*` keys for key stores, trust stores and TLS options.
 pub const STORE_KEYS: &[&str] = &[
     "ssl.keystore.type",
     "ssl.keystore.location",
@@ -40,7 +40,7 @@ const HOST_NAMES: &str = "quorate.ssl.allowed.host.names";
 const CLIENT_KEYSTORE: &str = "quorate.ssl.client.keystore.location";
 const SERVER_VERIFIED: &str = "quorate.ssl.server.verified";
 
-/// Those that Kafka does not have.
+/// The TLS configuration keys that are specific to Quorate.
 pub const NODE_KEYS: &[&str] = &[
     CIPHER_SUITES,
     CRL,
@@ -50,12 +50,13 @@ pub const NODE_KEYS: &[&str] = &[
     SERVER_VERIFIED,
 ];
 
-/// The cause and the remedy for what `openssl x509 -req` makes by default before OpenSSL 3.2.
+/// The error text for X.509 v1 certificates, which `openssl x509 -req` creates by default before
+/// OpenSSL 3.2.
 pub(crate) const NOT_VERSION_3: &str = "has version 1, and only version 3 is read. Sign it again \
     with an extension: echo subjectAltName=DNS:HOST > ext && openssl x509 -req -extfile ext -in \
     REQUEST -CA CA_CERTIFICATE -CAkey CA_KEY -out NEW";
 
-/// A certificate with its key, and those who signed it.
+/// A certificate chain and its private key.
 pub(crate) struct Identity {
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
@@ -70,12 +71,12 @@ pub(crate) enum ClientAuth {
     Required,
 }
 
-/// What one listener, or one client, has.
+/// The certificates and TLS options of one listener or client.
 pub(crate) struct Stores {
     pub(crate) identity: Option<Identity>,
     pub(crate) trusted: Vec<CertificateDer<'static>>,
     pub(crate) client_auth: ClientAuth,
-    /// Whether the name in a server's certificate must be the one that was connected to.
+    /// Whether host name verification is enabled.
     pub(crate) checks_names: bool,
     /// Whether a server's certificate is checked at all.
     pub(crate) verifies_servers: bool,
@@ -84,19 +85,20 @@ pub(crate) struct Stores {
     pub(crate) rules: CertificateRules,
 }
 
-/// The facts that a node watches in the certificate of a listener.
+/// The properties of a listener's certificate that the node monitors.
 #[derive(Default)]
 pub(crate) struct CertificateFacts {
-    /// Its end, in seconds since 1970.
+    /// The earliest expiry in the certificate chain, in Unix seconds.
     pub(crate) ends_s: Option<i64>,
-    /// The ends of the authorities above it, by subject.
+    /// The subject and expiry of each issuing CA.
     pub(crate) authorities: Vec<(String, i64)>,
-    /// Its subject, if its key may not sign.
+    /// The certificate's subject, if its key usage forbids signatures.
     pub(crate) unable_to_sign: Option<String>,
 }
 
 impl Stores {
-    /// An authority with several certificates ends with the last one.
+    /// Returns the expiry times and key usage to monitor. For a CA with several certificates, the
+    /// latest expiry applies.
     pub(crate) fn facts(&self) -> CertificateFacts {
         let Some(own) = &self.identity else {
             return CertificateFacts::default();
@@ -152,7 +154,8 @@ impl Stores {
         })
     }
 
-    /// The same for the side that connects, which may have a certificate of its own.
+    /// Reads the TLS settings for outgoing connections, using the separate client key store if one
+    /// is set.
     pub(crate) fn read_for_client(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
         let Some(own) = get(CLIENT_KEYSTORE) else {
             return Self::read(get, files);
@@ -197,7 +200,8 @@ fn list(get: &Lookup<'_>, key: &str) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
-/// The key chooses among the suites of TLS 1.2. All those of TLS 1.3 are strong.
+/// Reads the enabled cipher suites. The setting restricts only TLS 1.2, since all TLS 1.3 suites
+/// are strong.
 fn read_suites(get: &Lookup<'_>) -> Result<Vec<SupportedCipherSuite>, SecurityError> {
     let name = |suite: &SupportedCipherSuite| format!("{:?}", suite.suite());
     let (wanted, mut suites) = (list(get, CIPHER_SUITES), DEFAULT_CIPHER_SUITES.to_vec());
@@ -259,8 +263,7 @@ fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, Se
         .map_err(|error: SecurityError| error.at(place))
 }
 
-/// The node's own certificate comes first, then the one that signed it, and so on. Gives what the
-/// first one says.
+/// Checks that a chain is ordered leaf first and currently valid, and returns the leaf's details.
 fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
     let details: Result<Vec<Details>, _> = chain.iter().map(Details::read).collect();
     let details = details?;
@@ -277,7 +280,7 @@ fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
     match details.iter().find_map(|one| one.fault_at(now_s)) {
         Some(fault) => Err(fault),
         None => {
-            // The chain ends with the certificate that ends first.
+            // A chain expires as soon as any of its certificates does.
             let not_after_s = details.iter().map(|one| one.not_after_s).min();
             let own = details.into_iter().next().zip(not_after_s);
             own.map(|(own, not_after_s)| Details { not_after_s, ..own })
@@ -286,13 +289,13 @@ fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
     }
 }
 
-/// The time in seconds since 1970.
+/// Returns the Unix time in seconds.
 pub(crate) fn now_s() -> i64 {
     now_ms() / 1000
 }
 
-/// The time in milliseconds since 1970.
-#[allow(clippy::disallowed_methods)] // certificates and files count by the clock on the wall
+/// Returns the Unix time in milliseconds.
+#[allow(clippy::disallowed_methods)] // certificate and file times use the wall clock
 pub(crate) fn now_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| {
@@ -325,7 +328,7 @@ fn read_trusted(
     }
 }
 
-/// The text of a store's file, and where it is.
+/// Returns the PEM text and path of the key store or trust store, if configured.
 fn store_text(
     store: &str,
     get: &Lookup<'_>,
@@ -367,7 +370,7 @@ fn quoted(path: &str) -> String {
     format!("'{}'", path.replace('\'', r"'\''"))
 }
 
-/// Names the command that makes a PEM file of a single certificate or key.
+/// Builds an error with the command that converts a DER certificate or key to PEM.
 fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
     let (old, new) = (quoted(path), quoted(&format!("{path}.pem")));
     SecurityError::new(format!(
@@ -376,7 +379,7 @@ fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
     ))
 }
 
-/// Names the commands that make a PEM file of another store.
+/// Builds an error with the commands that convert a JKS or PKCS #12 store to PEM.
 fn must_convert(kind: &str, path: &str) -> SecurityError {
     let (pem, p12) = (
         quoted(&format!("{path}.pem")),

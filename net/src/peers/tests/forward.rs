@@ -1,4 +1,4 @@
-//! Which link a request for the leader takes.
+//! Tests how forwarded requests are assigned to links.
 
 use super::*;
 use crate::{Connection, Limits, Slot};
@@ -11,7 +11,7 @@ use std::io::{Read, Write};
 struct Leader {
     listener: TcpListener,
     connections: Vec<(TcpStream, Connection)>,
-    /// The connection and the slot of each request.
+    /// The connection index and response handle of each received request.
     requests: Vec<(usize, Slot)>,
 }
 
@@ -53,7 +53,7 @@ impl Leader {
 }
 
 impl Bench {
-    /// Passes a request on at `ms`. It may take one second.
+    /// Forwards a request at time `ms`, with a timeout of one second.
     fn forward(&mut self, leader: &Leader, id: u64, api: ApiKey, ms: u64) {
         let port = leader.listener.local_addr().unwrap().port();
         let endpoint = Endpoint {

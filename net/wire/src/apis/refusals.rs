@@ -1,5 +1,5 @@
-//! Responses that refuse a whole request, for a missing right or another reason. The error stands
-//! where Kafka's clients look for it, and nothing else is said.
+//! Builds responses that reject a whole request, with the error in the fields that Kafka's clients
+//! check.
 
 use crate::codec::refusal::Refusal;
 use crate::fetch::FetchResponse;
@@ -8,16 +8,17 @@ use quorate_raft::{ErrorCode, Offset};
 
 const LACKS_RIGHT: &str = "the user lacks the right. `quorate acl` manages the rights";
 
-/// The response to a principal that lacks the right. `None`: the client expects no response.
+/// Builds the authorization error for a request, or returns `None` if the client expects no
+/// response.
 ///
 /// # Panics
-/// As [`with_error`]. Metadata gets a response without its topics instead, because clients need
-/// the addresses to see the error.
+/// See [`with_error`]. An unauthorized Metadata request must get a response without topics instead,
+/// because clients need the node addresses.
 #[doc(hidden)]
 #[must_use]
 pub fn denied(kind: ListenerKind, request: &ApiRequest, version: i16) -> Option<ApiResponse> {
     match request {
-        // The error of a replica's Fetch stands at its top.
+        // Replicas expect a top-level error.
         ApiRequest::Fetch(_) if kind == ListenerKind::Controller => {
             Some(ApiResponse::Fetch(FetchResponse {
                 error_code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
@@ -28,10 +29,10 @@ pub fn denied(kind: ListenerKind, request: &ApiRequest, version: i16) -> Option<
     }
 }
 
-/// The response to a request that fails with this error. `None`: the client expects no response.
+/// Builds an error response for a request, or returns `None` if the client expects no response.
 ///
 /// # Panics
-/// For Metadata, ApiVersions and logins, which are never refused as a whole.
+/// Panics for Metadata, ApiVersions and SASL requests, which are never rejected as a whole.
 #[must_use]
 pub fn with_error(
     request: &ApiRequest,
@@ -49,7 +50,8 @@ pub fn with_error(
     }
 }
 
-/// The response in the place of `response`, whose reader has lost its right while it waited.
+/// Replaces the records in a Fetch response with authorization errors, for a client that lost READ
+/// while waiting.
 #[doc(hidden)]
 #[must_use]
 pub fn denied_records(response: &FetchResponse) -> ApiResponse {

@@ -1,10 +1,10 @@
-//! The sender's place in the requests that nodes pass on to the leader.
+//! Accessors for the original client of a request that is forwarded to the leader.
 
 use crate::{ApiRequest, RequestSender};
 
 #[doc(hidden)]
 impl ApiRequest {
-    /// The client that a node speaks for, if the request names one.
+    /// Returns the original client of a forwarded request, or an empty slice.
     #[must_use]
     pub fn sender(&self) -> &[RequestSender] {
         match self {

@@ -1,141 +1,141 @@
-//! What can be wrong with bytes, and what cannot be written. Fields are named `Struct.field`.
+//! Decoding and encoding errors. Fields are named as `Struct.field`.
 
 use crate::ApiKey;
 
-/// Received bytes are not the message that they should be.
+/// An error from decoding a malformed or unsupported message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes end inside a field.
     #[error("{field} needs {needed} bytes, but only {remaining} are left")]
     Truncated {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// What the field takes at least.
+        /// The minimum number of bytes that the field needs.
         needed: usize,
-        /// What is there.
+        /// The number of bytes left in the input.
         remaining: usize,
     },
-    /// A length or count below -1, or -1 where nothing may be null.
+    /// A length or count is negative and does not denote a valid null.
     #[error("{field} has the invalid length {length}")]
     NegativeLength {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// The length read.
+        /// The length declared in the input.
         length: i64,
     },
-    /// More elements than the remaining bytes can hold.
+    /// An array declares more elements than the remaining bytes can hold.
     #[error("{field} announces {count} elements, but only {remaining} bytes are left")]
     CountTooLarge {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// The count read.
+        /// The element count declared in the input.
         count: usize,
-        /// What is there.
+        /// The number of bytes left in the input.
         remaining: usize,
     },
-    /// More elements in one message than [`crate::ELEMENTS_MAX`].
+    /// The message has more array elements than allowed, normally [`crate::ELEMENTS_MAX`].
     #[error("{field} has {count} elements, which is more than a message may have")]
     TooManyElements {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// The count read.
+        /// The element count declared in the input.
         count: usize,
     },
-    /// Null, and the field cannot be null in this version.
+    /// A field is null but is not nullable in this version.
     #[error("{field} is null, but needs a value")]
     Null {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
     },
-    /// A string above 32,767 bytes: Kafka allows none, whatever the form of its length.
+    /// A string exceeds Kafka's limit of 32,767 bytes, which also applies to compact strings.
     #[error("{field} is a string of {length} bytes, but at most 32767 are allowed")]
     StringTooLong {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// The length read.
+        /// The length declared in the input.
         length: usize,
     },
     /// A string is not UTF-8.
     #[error("{field} is not valid UTF-8")]
     NotUtf8 {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
     },
     /// An unsigned varint longer than 5 bytes or above 2^32 - 1.
     #[error("{field} has a varint that is out of range")]
     VarintRange {
-        /// Where.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
     },
-    /// Tags must ascend, none twice.
+    /// Tagged fields are duplicated or out of order.
     #[error("{field} has tag {tag} after tag {previous}, but tags must ascend")]
     TagOrder {
         /// The struct with the tagged section.
         field: &'static str,
-        /// The tag read.
+        /// The offending tag.
         tag: u32,
-        /// The one before.
+        /// The preceding tag.
         previous: u32,
     },
-    /// A tagged field does not fill the size that it announces.
+    /// A tagged field's value is shorter than its declared size.
     #[error("{field} has {unread} unexpected bytes in tag {tag}")]
     TagSize {
         /// The struct with the tagged section.
         field: &'static str,
-        /// The tag.
+        /// The tag of the field.
         tag: u32,
-        /// Bytes not read.
+        /// The number of unused bytes in the field.
         unread: usize,
     },
-    /// Bytes after the end of the message.
+    /// Unexpected bytes follow the end of the message.
     #[error("{unread} unexpected bytes follow the message")]
     TrailingBytes {
-        /// How many.
+        /// The number of trailing bytes.
         unread: usize,
     },
-    /// The codec does not have this version.
+    /// The codec does not support the requested API version.
     #[error("{api} version {version} is not supported")]
     Version {
-        /// The API.
+        /// The API of the message.
         api: ApiKey,
-        /// The version asked for.
+        /// The requested API version.
         version: i16,
     },
 }
 
-/// A message that cannot be said in the version asked for.
+/// An error for a message that cannot be represented in the requested version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
-    /// The field has a value and the version has no place for it.
+    /// A field has a non-default value but does not exist in this version.
     #[error("{field} has a value, but version {version} has no such field")]
     FieldNotInVersion {
-        /// Which.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// The version asked for.
+        /// The requested API version.
         version: i16,
     },
-    /// Null, and the field cannot be null in this version.
+    /// A field is null but is not nullable in this version.
     #[error("{field} cannot be null in version {version}")]
     Null {
-        /// Which.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// The version asked for.
+        /// The requested API version.
         version: i16,
     },
-    /// A string, array or record set longer than its length field can say.
+    /// A string, array or record set is too long for its length prefix.
     #[error("{field} is too long: {length}")]
     TooLong {
-        /// Which.
+        /// The affected field, as `Struct.field`.
         field: &'static str,
-        /// Its length.
+        /// The actual length of the value.
         length: usize,
     },
-    /// The codec does not have this version.
+    /// The codec does not support the requested API version.
     #[error("{api} version {version} is not supported")]
     Version {
-        /// The API.
+        /// The API of the message.
         api: ApiKey,
-        /// The version asked for.
+        /// The requested API version.
         version: i16,
     },
 }

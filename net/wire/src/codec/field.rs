@@ -1,4 +1,4 @@
-//! How each Rust type stands on the wire.
+//! The wire encoding of each field type.
 
 use crate::{DecodeError, EncodeError, Reader, Uuid, Writer};
 use bytes::Bytes;
@@ -7,30 +7,28 @@ use quorate_raft::{DirectoryId, Epoch, ErrorCode, Offset};
 use smallvec::SmallVec;
 use std::ops::{Deref, DerefMut};
 
-/// A name on the path of every append: up to 24 bytes take no memory of their own.
+/// A string that stores up to 24 bytes inline, to avoid allocations on the Produce path.
 pub type Name = CompactString;
 
-/// An array that nearly always has one element, on the same path: the first takes no memory of its
-/// own.
+/// A vector that stores one element inline, to avoid allocations on the Produce path.
 pub type Few<T> = SmallVec<[T; 1]>;
 
-/// What decides a field's form: the version, and whether it is a flexible one.
+/// The API version and encoding style with which fields are read and written.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
     pub(crate) version: i16,
-    /// Compact lengths and tagged sections.
+    /// Whether the version uses compact lengths and tagged fields.
     pub(crate) flexible: bool,
 }
 
-/// Longest string. Kafka's readers refuse a longer one also where its length is a compact one.
+/// The maximum string length. Kafka enforces it for compact strings too.
 pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
 
-/// A type with a form on the wire. `at` names the field in errors.
+/// A type with a Kafka wire encoding. The `at` arguments name the field in errors.
 pub(crate) trait Field: Default {
-    /// Fewest bytes that a value takes; what bounds the length of an array.
+    /// Returns the minimum encoded size, which is used to validate array lengths.
     fn size_min(layout: Layout) -> usize;
-    /// Replaces this value by the next one. Equal strings and arrays of the same length keep their
-    /// memory, so a message like the last one allocates nothing.
+    /// Decodes into `self`. Unchanged strings and arrays of the same length keep their allocations.
     fn read_into(
         &mut self,
         r: &mut Reader<'_>,
@@ -38,16 +36,16 @@ pub(crate) trait Field: Default {
         at: &'static str,
     ) -> Result<(), DecodeError>;
 
-    /// Reads a new value.
+    /// Decodes a new value.
     fn read(r: &mut Reader<'_>, layout: Layout, at: &'static str) -> Result<Self, DecodeError> {
         let mut value = Self::default();
         value.read_into(r, layout, at)?;
         Ok(value)
     }
 
-    /// Writes a value.
+    /// Encodes the value.
     fn write(&self, w: &mut Writer, layout: Layout, at: &'static str) -> Result<(), EncodeError>;
-    /// Whether it is null.
+    /// Returns whether the value is null.
     fn is_null(&self) -> bool {
         false
     }
@@ -80,7 +78,7 @@ macro_rules! integer_fields {
 
 integer_fields!(i8, i16, u16, i32, i64);
 
-/// Newtypes that stand on the wire as what they wrap.
+/// Implements [`Field`] for newtypes that are encoded as their inner type.
 macro_rules! wrapped_fields {
     ($($wrapper:ident($inner:ty)),*) => {$(
         impl Field for $wrapper {
@@ -142,7 +140,7 @@ impl Field for bool {
     fn size_min(_: Layout) -> usize {
         1
     }
-    /// As Kafka does: every byte but 0 is true.
+    /// Decodes any non-zero byte as `true`, as Kafka does.
     #[inline]
     fn read_into(
         &mut self,
@@ -222,7 +220,7 @@ macro_rules! text_fields {
 
 text_fields!(String, Name);
 
-/// Record bytes of a request: the received memory itself.
+/// Nullable bytes, decoded as a zero-copy slice of the input.
 impl Field for Option<Bytes> {
     fn size_min(layout: Layout) -> usize {
         if layout.flexible { 1 } else { 4 }
@@ -251,8 +249,8 @@ impl Field for Option<Bytes> {
     }
 }
 
-/// Record bytes of a response, gathered from parts. Null reads as no part; null is never written
-/// (librdkafka takes it for a fault).
+/// Record bytes gathered from several buffers. Null decodes as empty and is never written, because
+/// librdkafka treats it as an error.
 impl Field for Vec<Bytes> {
     fn size_min(layout: Layout) -> usize {
         Option::<Bytes>::size_min(layout)

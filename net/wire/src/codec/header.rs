@@ -6,37 +6,37 @@
 use super::field::{Field, Layout};
 use crate::{ApiKey, DecodeError, EncodeError, Name, Reader, Writer};
 
-/// What stands before each request.
+/// The header that precedes every request body.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// Number of the API; maybe one that is not served.
+    /// The API key, which may be unsupported.
     pub api_key: i16,
-    /// Version of the API; maybe one that is not served.
+    /// The API version, which may be unsupported.
     pub api_version: i16,
-    /// Comes back in the response's header.
+    /// The ID that the response header echoes.
     pub correlation_id: i32,
-    /// Name that the client gives itself; null is allowed.
+    /// The client's self-chosen name, if any.
     pub client_id: Option<Name>,
 }
 
-/// What stands before each response.
+/// The header that precedes every response body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseHeader {
-    /// The request's.
+    /// The correlation ID of the request.
     pub correlation_id: i32,
 }
 
-/// Strings of the header never are compact ones.
+/// The encoding of the client ID, which is never a compact string.
 const CLIENT_ID_LAYOUT: Layout = Layout {
     version: 1,
     flexible: false,
 };
 
 impl RequestHeader {
-    /// Reads the three numbers that have the same place in every version of everything.
+    /// Decodes the API key, version and correlation ID, which all header versions share.
     ///
     /// # Errors
-    /// `Truncated`.
+    /// Returns `Truncated` if the input is too short.
     pub fn decode_start(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             api_key: reader.int16("RequestHeader.api_key")?,
@@ -46,10 +46,10 @@ impl RequestHeader {
         })
     }
 
-    /// Reads what follows [`RequestHeader::decode_start`], for an API that is known.
+    /// Decodes the client ID and tagged fields that follow [`RequestHeader::decode_start`].
     ///
     /// # Errors
-    /// Whatever is wrong with the bytes.
+    /// Fails on malformed input.
     pub fn decode_rest(&mut self, api: ApiKey, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let start = reader.position();
         match self
@@ -87,10 +87,10 @@ impl RequestHeader {
 }
 
 impl ResponseHeader {
-    /// Reads the header of a response of `api` in `version`.
+    /// Decodes the response header for the given API and version.
     ///
     /// # Errors
-    /// Whatever is wrong with the bytes.
+    /// Fails on malformed input.
     pub fn decode(api: ApiKey, version: i16, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let correlation_id = reader.int32("ResponseHeader.correlation_id")?;
         if api.response_header_has_tags(version) {
@@ -99,7 +99,7 @@ impl ResponseHeader {
         Ok(Self { correlation_id })
     }
 
-    /// Appends the header of a response of `api` in `version`.
+    /// Appends the response header for the given API and version.
     pub fn encode(self, api: ApiKey, version: i16, out: &mut Writer) {
         out.int32(self.correlation_id);
         if api.response_header_has_tags(version) {

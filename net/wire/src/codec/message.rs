@@ -1,15 +1,15 @@
-//! Turns a table of fields into a struct that decodes and encodes itself.
+//! Generates a struct with its decoder and encoder from a table of fields.
 //!
-//! A line of the table reads like one of Kafka's schemas: `name: Type [versions] [properties];`
+//! Each line mirrors a field of Kafka's schemas: `name: Type [versions] [properties];`
 //!
 //! | property | meaning |
 //! |---|---|
-//! | `[0 +]`, `[0 - 12]`, `[3]` | versions that have the field; always first |
+//! | `[0 +]`, `[0 - 12]`, `[3]` | the versions that have the field; always first |
 //! | `[nullable 1]` | may be null from this version on |
-//! | `[default -1]` | its value where it is absent; the type's default otherwise |
-//! | `[tag 0]` | stands in the tagged section, and only if it differs from the default |
-//! | `[ignorable]` | dropped silently where a version lacks it; else that is an `EncodeError` |
-//! | `[varies 0]` | the field has this place in a template (`template.rs`) |
+//! | `[default -1]` | the value when absent, if not the type's default |
+//! | `[tag 0]` | a tagged field, encoded only if it differs from the default |
+//! | `[ignorable]` | omitted in versions that lack it, instead of causing an `EncodeError` |
+//! | `[varies 0]` | the field's index among those that a template patches (`template.rs`) |
 
 use super::field::{Field, Layout};
 use crate::{ApiKey, DecodeError, EncodeError, Reader, Writer};
@@ -22,10 +22,10 @@ pub(crate) trait Message: Field {
     const IS_REQUEST: bool;
 }
 
-/// Reads a whole message.
+/// Decodes a complete message body.
 ///
-/// Bytes after the end of a request are ignored, as Kafka does. librdkafka 2.2 and later sends
-/// such bytes when it asks for all topics. Every byte of a response must belong to it.
+/// As in Kafka, trailing bytes after a request are ignored, because librdkafka 2.2 and later sends
+/// some when it requests all topics. After a response they are an error.
 pub(crate) fn decode_message<M: Message>(
     message: &mut M,
     version: i16,
@@ -66,7 +66,7 @@ pub(crate) fn layout_of<M: Message>(version: i16) -> Layout {
     }
 }
 
-/// What the table says about one field, apart from its type and default.
+/// The schema properties of a field, other than its type and default.
 #[derive(Clone, Copy)]
 pub(crate) struct Properties {
     pub(crate) name: &'static str,
@@ -80,17 +80,17 @@ pub(crate) struct Properties {
 
 // Properties are constants, so inlining removes most checks.
 impl Properties {
-    /// Whether this version has the field.
+    /// Returns whether the field exists in this version.
     pub(crate) const fn is_in(&self, layout: Layout) -> bool {
         self.first <= layout.version && layout.version <= self.last
     }
 
-    /// Whether it stands among the ordinary fields of this version.
+    /// Returns whether the field exists in this version and is untagged.
     pub(crate) const fn is_plain(&self, layout: Layout) -> bool {
         self.tag.is_none() && self.is_in(layout)
     }
 
-    /// Reads the field; null only where that is allowed.
+    /// Decodes the field, rejecting null where it is not allowed.
     #[inline(always)]
     pub(crate) fn read<T: Field>(
         &self,
@@ -109,7 +109,7 @@ impl Properties {
         Ok(())
     }
 
-    /// Writes an ordinary field, or checks that leaving it out says the same.
+    /// Encodes an untagged field. If the version lacks the field, checks that it may be omitted.
     #[inline(always)]
     pub(crate) fn write_plain<T: Field + PartialEq>(
         &self,
@@ -150,7 +150,7 @@ impl Properties {
         Ok(())
     }
 
-    /// Whether the tagged section must carry the field.
+    /// Returns whether the field is tagged, exists in this version, and has a non-default value.
     #[inline(always)]
     pub(crate) fn is_tagged_now<T: PartialEq>(
         &self,
@@ -162,7 +162,7 @@ impl Properties {
     }
 }
 
-/// Checks the tags of a table while it is compiled.
+/// Asserts at compile time that a struct's tags are in ascending order.
 pub(crate) const fn assert_ascending(mut tags: &[Option<u32>]) {
     let mut least = 0;
     while let [tag, rest @ ..] = tags {
@@ -174,7 +174,7 @@ pub(crate) const fn assert_ascending(mut tags: &[Option<u32>]) {
     }
 }
 
-/// Defines structs from tables; see the head of this file.
+/// Defines message structs and their codecs. See the module documentation for the syntax.
 macro_rules! message {
     ($(
         $(#[$meta:meta])*
@@ -192,7 +192,7 @@ macro_rules! message {
         }
 
         impl Default for $name {
-            /// Each field as where it is absent.
+            /// Returns a value with every field set to its schema default.
             fn default() -> Self {
                 Self {
                     $($field: $crate::codec::message::default_of!($([$($property)*])*),)*
@@ -267,7 +267,8 @@ macro_rules! message {
 }
 pub(crate) use message;
 
-/// The parts of a struct of a table that need every property at once.
+/// Generates the helpers of a message struct: the schema properties of its fields, the encoder for
+/// its tagged fields, and a random value generator for tests.
 macro_rules! struct_parts {
     ($name:ident { $($field:ident: $type:ty [$($versions:tt)*] [$($properties:tt)*];)* }) => {
         const _: () = {
@@ -275,7 +276,7 @@ macro_rules! struct_parts {
                 $($crate::codec::message::tag_of!($($properties)*),)*
             ]);
 
-            /// The table's columns, by field.
+            /// The schema properties of each field.
             pub struct Table {
                 $(pub $field: $crate::codec::message::Properties,)*
             }
@@ -295,7 +296,7 @@ macro_rules! struct_parts {
                     } }
                 }
 
-                /// The tagged section. Fields with tags stand in the table in ascending order.
+                /// Encodes the tagged fields, in ascending tag order.
                 #[inline]
                 fn write_tags(
                     &self,
@@ -394,7 +395,7 @@ macro_rules! ignorable_of {
 }
 pub(crate) use ignorable_of;
 
-/// Makes structs of tables whole messages of an API.
+/// Implements [`Message`], `decode` and `encode` for an API's top-level struct.
 macro_rules! whole_message {
     ($name:ident, $api:ident, $is_request:literal, $versions:expr) => {
         impl $crate::codec::message::Message for $name {
@@ -404,10 +405,11 @@ macro_rules! whole_message {
         }
 
         impl $name {
-            /// Reads the message of `version`. Bytes after the end of a request are ignored.
+            /// Decodes the message in the given version. Trailing bytes after a request are
+            /// ignored.
             ///
             /// # Errors
-            /// Whatever is wrong with the bytes, or a version that the codec does not have.
+            /// Fails on malformed input or an unsupported version.
             pub fn decode(
                 version: i16,
                 reader: &mut $crate::Reader<'_>,
@@ -417,10 +419,11 @@ macro_rules! whole_message {
                 Ok(message)
             }
 
-            /// Appends the message in the form of `version`.
+            /// Appends the message, encoded in the given version.
             ///
             /// # Errors
-            /// A value that this version cannot say. What was appended by then stays in `out`.
+            /// Fails if a value cannot be represented in `version`. Partial output remains in
+            /// `out`.
             pub fn encode(
                 &self,
                 version: i16,

@@ -1,13 +1,15 @@
-//! Where the codec has met the fields that differ from one message to the next.
+//! The byte positions of the fields that message templates patch.
 
-/// The number of a `[varies N]` property is below this.
+/// The maximum number of integer fields that can be overwritten in a cached, encoded message. In a
+/// message schema, the `N` of `[varies N]` must be below this.
 pub(crate) const NUMBERS: usize = 6;
 
-/// The place of a request's correlation id. No table may use it.
+/// The index in [`Places`] that is reserved for a message's correlation ID.
 pub(crate) const CORRELATION: usize = 5;
 
-/// The number of the field with the records.
+/// The index in [`Places`] that holds the byte range of a message's record batches.
 pub(crate) const RECORDS: usize = NUMBERS;
 
-/// Start and end of each field; both 0 if it is absent.
+/// The byte ranges, within an encoded message, of the fields that typically change from one message
+/// to the next. An absent field has the range `[0, 0]`.
 pub(crate) type Places = [[u32; 2]; NUMBERS + 1];

@@ -1,48 +1,48 @@
-//! Reads Kafka's primitives from received bytes and trusts none of them.
+//! Decodes Kafka's primitive types from untrusted input.
 //!
-//! Every length is compared with what is left before anything is sliced or reserved. Never panics,
-//! never recurses, never reserves more than a constant times what was received.
+//! Every length is checked against the remaining input before slicing or allocating. The reader
+//! never panics or recurses, and allocation is bounded by a constant multiple of the input size.
 
 use super::places::Places;
 use crate::DecodeError;
 use bytes::Bytes;
 
-/// Most elements, over all arrays, that one message may have.
+/// The default limit on the total number of array elements in one message.
 ///
-/// Real messages of the APIs served here have a handful. Empty strings take one byte on the wire
-/// and 24 in memory, so a large frame of them would be paid for twenty-fold without this bound.
+/// Real messages have only a few. An empty string takes one byte on the wire but 24 in memory, so
+/// without this limit a frame could expand more than twentyfold.
 pub const ELEMENTS_MAX: usize = 10_000;
 
-/// A position in received bytes. Records that it hands out are slices of the same memory.
+/// A cursor over received bytes. Records are returned as zero-copy slices.
 #[derive(Debug)]
 pub struct Reader<'a> {
     bytes: &'a Bytes,
-    /// From the position to the end.
+    /// The unread input.
     rest: &'a [u8],
-    /// Exclusive; inside a tagged field the end of that field.
+    /// The exclusive end position of the input, or of the current tagged field.
     end: usize,
     elements_left: usize,
     pub(crate) places: Places,
-    /// Bytes that arrays were reserved for: what a hostile count could achieve.
+    /// The bytes allocated for arrays, tracked so that tests can check the bound.
     #[cfg(test)]
     pub(crate) reserved_bytes: usize,
 }
 
-/// The tagged section that is being read.
+/// The decoder's position within the tagged fields of a struct.
 pub(crate) struct Tags {
-    /// The tag of the field at which the reader stands, or [`NO_TAG`].
+    /// The tag of the current field, or [`NO_TAG`].
     current: u64,
-    /// The fields after that one.
+    /// The number of tagged fields after the current one.
     left: u32,
     outer_end: usize,
     owner: &'static str,
 }
 
-/// Above all tags.
+/// A sentinel greater than every valid tag.
 const NO_TAG: u64 = u64::MAX;
 
 impl<'a> Reader<'a> {
-    /// A reader at the start of `bytes`.
+    /// Creates a reader at the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a Bytes) -> Self {
         Self {
@@ -56,18 +56,18 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Lets the message have so many elements from here on.
+    /// Sets how many more array elements the message may contain.
     pub(crate) fn allow_elements(&mut self, count: usize) {
         self.elements_left = count;
     }
 
-    /// Bytes not read yet.
+    /// Returns the number of unread bytes.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// How far it has read, in bytes.
+    /// Returns the number of bytes consumed.
     #[must_use]
     pub fn position(&self) -> usize {
         self.end - self.rest.len()
@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The last bytes read, as text that may have been Latin-1.
+    /// Decodes the last `length` consumed bytes as Latin-1.
     pub(crate) fn last_latin1(&self, length: usize) -> String {
         let read = &self.bytes[..self.position()];
         let last = &read[read.len().saturating_sub(length)..];
@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The next `N` bytes.
+    /// Reads the next `N` bytes.
     #[inline]
     pub(crate) fn array<const N: usize>(
         &mut self,
@@ -121,7 +121,7 @@ impl<'a> Reader<'a> {
         Ok(bytes.try_into().expect("take gave N bytes"))
     }
 
-    /// The next `length` bytes, not copied.
+    /// Reads the next `length` bytes without copying.
     pub(crate) fn slice(
         &mut self,
         length: usize,
@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
         Ok(i32::from_be_bytes(self.array(field)?))
     }
 
-    /// An unsigned varint: at most 5 bytes, at most 2^32 - 1.
+    /// Reads an unsigned 32-bit varint of at most 5 bytes.
     #[inline]
     pub(crate) fn uvarint(&mut self, field: &'static str) -> Result<u32, DecodeError> {
         let value;
@@ -171,7 +171,7 @@ impl<'a> Reader<'a> {
         Err(DecodeError::VarintRange { field })
     }
 
-    /// A compact length: 0 is null, else the length plus one.
+    /// Reads a compact length, which is encoded as the length plus one, or 0 for null.
     #[inline]
     pub(crate) fn compact_length(
         &mut self,
@@ -181,7 +181,7 @@ impl<'a> Reader<'a> {
         Ok(plus_one.checked_sub(1).map(|length| length as usize))
     }
 
-    /// A length of the older form: -1 is null, below that is a fault.
+    /// Validates a non-compact length: -1 means null, and lower values are errors.
     pub(crate) fn signed_length(
         length: i32,
         field: &'static str,
@@ -196,7 +196,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether the bytes can hold `count` elements of at least `size_min` bytes each.
+    /// Validates an array length before allocating. `count` elements of at least `size_min` bytes
+    /// must fit in the remaining input. They also count toward the limit on array elements per
+    /// message.
     #[inline]
     pub(crate) fn check_count(
         &mut self,
@@ -219,8 +221,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Begins the tagged section of `owner`. Until its end, only the bytes of one field can be
-    /// read.
+    /// Starts reading the tagged fields of `owner`. Reads are then confined to one field at a time.
     #[inline(always)]
     pub(crate) fn tags(&mut self, owner: &'static str) -> Result<Tags, DecodeError> {
         let left = self.uvarint(owner)?;
@@ -268,7 +269,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Passes over the fields before `tag`. Returns whether the field of `tag` is the next.
+    /// Skips fields with lower tags, and returns whether the next field has `tag`.
     #[inline(always)]
     pub(crate) fn find_tag(&mut self, tags: &mut Tags, tag: u64) -> Result<bool, DecodeError> {
         if tags.current < tag {
@@ -286,7 +287,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Ends a tagged field, of which all bytes must have been read, and begins the next.
+    /// Checks that the current tagged field is fully consumed, and advances to the next.
     pub(crate) fn next_tag(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
         if !self.rest.is_empty() {
             return Err(DecodeError::TagSize {
@@ -303,13 +304,13 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Passes over the rest of a tagged section.
+    /// Skips the remaining tagged fields.
     #[inline(always)]
     pub(crate) fn end_tags(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
         self.find_tag(tags, NO_TAG).map(drop)
     }
 
-    /// Reads a tagged section in which nothing is known.
+    /// Skips an entire section of tagged fields.
     #[inline]
     pub(crate) fn skip_tags(&mut self, owner: &'static str) -> Result<(), DecodeError> {
         let mut tags = self.tags(owner)?;

@@ -2,7 +2,7 @@
 
 use quorate_raft::ErrorCode;
 
-/// Why a whole request is refused.
+/// The error code and message with which a whole request is rejected.
 pub(crate) struct Refusal<'a> {
     /// The version of the request.
     pub(crate) version: i16,
@@ -11,7 +11,7 @@ pub(crate) struct Refusal<'a> {
 }
 
 impl Refusal<'_> {
-    /// The value of a field `error_message`.
+    /// Returns the value for a response's `error_message` field.
     pub(crate) fn message(&self) -> Option<String> {
         Some(self.text.to_owned())
     }

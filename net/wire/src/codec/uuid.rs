@@ -7,7 +7,7 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid(pub [u8; 16]);
 
-/// Text that is not a uuid in Kafka's form.
+/// The error for text that is not a UUID in Kafka's format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a uuid: it must be 22 characters of base64url")]
 pub struct UuidError;
@@ -15,7 +15,7 @@ pub struct UuidError;
 const BASE64URL: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 impl Uuid {
-    /// "No topic id."
+    /// The all-zero UUID, which means that there is no topic ID.
     pub const ZERO: Self = Self([0; 16]);
 }
 

@@ -4,20 +4,21 @@ use super::places::Places;
 use crate::EncodeError;
 use bytes::Bytes;
 
-/// Bytes that are being written. Appends only; what stood there before is left alone.
+/// An output buffer for encoding. Existing contents are preserved.
 #[derive(Debug, Default)]
 pub struct Writer {
     bytes: Vec<u8>,
     pub(crate) places: Places,
-    /// If it is there, records are not copied. It gets them, each with its position in `bytes`.
+    /// If set, collects record buffers and their output positions instead of copying them.
     #[doc(hidden)]
     pub left_out: Option<Vec<(usize, Bytes)>>,
-    /// Where lengths and counts stand, for tests that break each of them.
+    /// The positions of all length fields, so that tests can corrupt them.
     #[cfg(test)]
     pub(crate) lengths: Vec<LengthAt>,
 }
 
-/// A length field in written bytes.
+/// The position and encoding of a length prefix in the output, recorded so that tests can corrupt
+/// it.
 #[cfg(test)]
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LengthAt {
@@ -27,13 +28,13 @@ pub(crate) struct LengthAt {
 }
 
 impl Writer {
-    /// An empty writer.
+    /// Creates an empty writer.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Goes on behind what stands in `bytes`.
+    /// Creates a writer that appends to `bytes`.
     #[must_use]
     pub fn appending_to(bytes: Vec<u8>) -> Self {
         let mut writer = Self::new();
@@ -41,31 +42,31 @@ impl Writer {
         writer
     }
 
-    /// What was written.
+    /// Returns the contents of the buffer.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The buffer.
+    /// Consumes the writer and returns its buffer.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
 
-    /// Size of what was written, in bytes.
+    /// Returns the length of the buffer in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether nothing was written.
+    /// Returns whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 
-    /// Forgets everything from `length` on.
+    /// Shortens the buffer to `length` bytes.
     pub(crate) fn truncate(&mut self, length: usize) {
         self.bytes.truncate(length);
     }
@@ -76,7 +77,8 @@ impl Writer {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Appends records, or notes where they belong.
+    /// Appends record batches to the output. If `left_out` is set, they are added to that list with
+    /// their output position instead of being copied.
     pub(crate) fn records(&mut self, records: &Bytes) {
         match &mut self.left_out {
             Some(left_out) => left_out.push((self.bytes.len(), records.clone())),
@@ -112,7 +114,7 @@ impl Writer {
         self.put(&encoded[..width]);
     }
 
-    /// A compact length; `None` is null.
+    /// Writes a compact length, or null for `None`.
     #[inline]
     pub(crate) fn compact_length(
         &mut self,
@@ -129,7 +131,7 @@ impl Writer {
         Ok(())
     }
 
-    /// An int32 length or count of the older form; `None` is null.
+    /// Writes an int32 length or count, or -1 for `None`.
     pub(crate) fn length32(
         &mut self,
         length: Option<usize>,
@@ -141,7 +143,7 @@ impl Writer {
         Ok(())
     }
 
-    /// An int16 length of the older form; `None` is null.
+    /// Writes an int16 length, or -1 for `None`.
     pub(crate) fn length16(
         &mut self,
         length: Option<usize>,
@@ -159,7 +161,7 @@ impl Writer {
         Ok(())
     }
 
-    /// How many tagged fields follow.
+    /// Writes the number of tagged fields that follow.
     #[inline]
     pub(crate) fn tag_count(&mut self, count: u32) {
         let position = self.len();
@@ -167,7 +169,7 @@ impl Writer {
         self.mark(position, true);
     }
 
-    /// A tagged field: its tag, the size of what `write` writes, and that.
+    /// Writes a tagged field: the tag, the size, and the value that `write` produces.
     #[inline]
     pub(crate) fn tagged(
         &mut self,
@@ -177,7 +179,7 @@ impl Writer {
     ) -> Result<(), EncodeError> {
         self.uvarint(tag);
         let size_at = self.len();
-        // One byte is nearly always enough; else what follows moves.
+        // Reserve one byte for the size, and shift the value in the rare case that it needs more.
         self.put(&[0]);
         write(self)?;
         let length = self.len() - size_at - 1;

@@ -7,29 +7,29 @@ use quorate_raft::{DirectoryId, ErrorCode, NodeId};
 message! {
     /// Asks the leader to add a voter.
     pub struct AddRaftVoterRequest {
-        /// The cluster; null if the client does not know it.
+        /// The cluster ID, or `None` if the client does not know it.
         cluster_id: Option<String> [0 +] [nullable 0];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +];
-        /// The new voter.
+        /// The node ID of the new voter.
         voter_id: NodeId [0 +];
-        /// Its data directory.
+        /// The voter's directory ID.
         voter_directory_id: DirectoryId [0 +];
-        /// Its endpoints for other nodes.
+        /// The voter's controller endpoints.
         listeners: Vec<LeaderEndpoint> [0 +];
         /// Whether the response waits for the commit, not only for the append.
         ack_when_committed: bool [1 +] [default true];
-        /// The client, if a node passes its request on.
+        /// The original client, if a node is forwarding this request. A Quorate extension.
         sender: Vec<super::common::RequestSender> [0 +] [tag 10000] [ignorable];
     }
 
-    /// Response to an AddRaftVoter.
+    /// The response to an AddRaftVoter request.
     pub struct AddRaftVoterResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or why the voters are as before.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0] [ignorable];
     }
 }

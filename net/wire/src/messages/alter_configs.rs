@@ -5,43 +5,43 @@ use crate::codec::refusal::Refusal;
 use crate::incremental_alter_configs::AlteredResourceResponse;
 
 message! {
-    /// The request.
+    /// The body of an AlterConfigs request.
     pub struct AlterConfigsRequest {
-        /// Topics, nodes or other resources.
+        /// The topics, nodes or other resources to which the request applies.
         resources: Vec<ReplacedResource> [0 +];
-        /// Whether the request is only checked.
+        /// Whether to validate the request without applying it.
         validate_only: bool [0 +];
     }
 
     /// A resource and its new configuration.
     pub struct ReplacedResource {
-        /// Its kind: 2 is a topic, 4 a node.
+        /// The resource type: 2 for a topic, 4 for a node.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// Configuration keys.
+        /// The configuration entries.
         configs: Vec<ReplacedConfig> [0 +];
     }
 
-    /// A configuration key.
+    /// A configuration key and its new value.
     pub struct ReplacedConfig {
-        /// Its name.
+        /// The configuration key.
         name: String [0 +];
-        /// Its value.
+        /// The configuration value.
         value: Option<String> [0 +] [nullable 0];
     }
 
-    /// The response.
+    /// The response to an AlterConfigs request.
     pub struct AlterConfigsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// One for each entry of the request.
+        /// The result for each resource in the request.
         responses: Vec<AlteredResourceResponse> [0 +];
     }
 }
 
 impl AlterConfigsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> AlterConfigsResponse {
         let refused = self
             .resources

@@ -6,63 +6,64 @@ use crate::codec::message::message;
 use quorate_raft::{ErrorCode, NodeId};
 
 message! {
-    /// Asks for other replicas of partitions.
+    /// A request to start or cancel partition reassignments.
     pub struct AlterPartitionReassignmentsRequest {
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +] [default 60_000];
         /// Whether the number of replicas may change.
         allow_replication_factor_change: bool [1 +] [default true];
-        /// The topics.
+        /// The topics to which the request applies.
         topics: Vec<ReassignedTopic> [0 +];
     }
 
-    /// A topic of the request.
+    /// A topic entry in an AlterPartitionReassignments request.
     pub struct ReassignedTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<ReassignedPartition> [0 +];
     }
 
-    /// A partition of the request.
+    /// A partition entry in an AlterPartitionReassignments request.
     pub struct ReassignedPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// The replicas that it is to have; null cancels the reassignment.
+        /// The target replicas, or `None` to cancel the reassignment.
         replicas: Option<Vec<NodeId>> [0 +] [nullable 0];
     }
 
-    /// Response to an AlterPartitionReassignments.
+    /// The response to an AlterPartitionReassignments request.
     pub struct AlterPartitionReassignmentsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// As in the request. Dropped for versions that lack it.
+        /// Whether the request allowed the number of replicas to change.
         allow_replication_factor_change: bool [1 +] [default true] [ignorable];
-        /// NONE, or what is wrong with the request as a whole.
+        /// The top-level error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// As in the request.
+        /// The result for each topic.
         responses: Vec<ReassignedTopicResponse> [0 +];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in an AlterPartitionReassignments response.
     pub struct ReassignedTopicResponse {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<ReassignedPartitionResponse> [0 +];
     }
 
-    /// A partition of the response.
+    /// The result for one partition in an AlterPartitionReassignments response.
     pub struct ReassignedPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// NONE, or why nothing has changed.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// What is wrong with single targets. Quorate's own.
+        /// The reasons why individual nodes in the requested replica set cannot become voters. A
+        /// Quorate extension.
         target_errors: Vec<TargetError> [0 +] [tag 10000] [ignorable];
     }
 }

@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials (api key 51): new users and passwords, and fewer of them (KIP-554).
+//! AlterUserScramCredentials (api key 51): sets and removes SCRAM credentials (KIP-554).
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
@@ -6,65 +6,65 @@ use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Changes users.
+    /// A request to set or remove SCRAM credentials.
     pub struct AlterUserScramCredentialsRequest {
-        /// What is removed.
+        /// The credentials to remove.
         deletions: Vec<ScramDeletion> [0 +];
-        /// What is added or replaced.
+        /// The credentials to add or replace.
         upsertions: Vec<ScramUpsertion> [0 +];
-        /// Whether the sender writes the users of every node by itself. Not part of Kafka's
-        /// protocol.
+        /// Whether the change applies only to the receiving node's files. A Quorate extension.
         for_this_node: bool [0 +] [tag 10000] [ignorable];
-        /// Whether `quorate user` or `quorate acl` sends it, which may change the entries of nodes
-        /// and super users. Not part of Kafka's protocol.
+        /// Whether the request comes from the `quorate user` or `quorate acl` command. Only these
+        /// commands may change CLUSTER_ACTION rules, or the passwords of nodes and super users. A
+        /// Quorate extension.
         from_command: bool [0 +] [tag 10001] [ignorable];
-        /// The client, if a node passes its request on.
+        /// The original client, if a node is forwarding this request. A Quorate extension.
         sender: Vec<super::common::RequestSender> [0 +] [tag 10002] [ignorable];
     }
 
-    /// A user cannot log in any more by one mechanism.
+    /// The removal of a user's credential for one mechanism.
     pub struct ScramDeletion {
-        /// The user.
+        /// The user name.
         name: String [0 +];
-        /// 1: SCRAM-SHA-256. 2: SCRAM-SHA-512.
+        /// The SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
         mechanism: i8 [0 +];
     }
 
-    /// A user can log in by one mechanism.
+    /// A user's new credential for one mechanism.
     pub struct ScramUpsertion {
-        /// The user.
+        /// The user name.
         name: String [0 +];
-        /// 1: SCRAM-SHA-256. 2: SCRAM-SHA-512.
+        /// The SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
         mechanism: i8 [0 +];
-        /// How often the password was hashed.
+        /// The PBKDF2 iteration count.
         iterations: i32 [0 +];
-        /// What it was hashed with.
+        /// The salt with which the password was hashed.
         salt: Option<Bytes> [0 +] [default Some(Bytes::new())];
-        /// The hash.
+        /// The PBKDF2 hash of the password.
         salted_password: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 
-    /// Response to an AlterUserScramCredentials.
+    /// The response to an AlterUserScramCredentials request.
     pub struct AlterUserScramCredentialsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// By user.
+        /// The result for each user.
         results: Vec<AlteredUser> [0 +];
     }
 
-    /// What came of the changes of one user.
+    /// The result of changing one user's credentials.
     pub struct AlteredUser {
-        /// The user.
+        /// The user name.
         user: String [0 +];
-        /// NONE, or why nothing changed.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
     }
 }
 
 impl AlterUserScramCredentialsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> AlterUserScramCredentialsResponse {
         let removed = self.deletions.iter().map(|one| &one.name);
         let names = removed.chain(self.upsertions.iter().map(|one| &one.name));

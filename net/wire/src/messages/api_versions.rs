@@ -1,76 +1,82 @@
-//! ApiVersions (api key 18): what the server speaks, and the features that it has.
+//! ApiVersions (api key 18): lists the API versions and features that a server supports.
 
 use crate::LeaderEndpoint;
 use crate::codec::message::message;
 use quorate_raft::{DirectoryId, ErrorCode, NodeId};
 
 message! {
-    /// Asks what the server speaks; the first request on a connection.
+    /// A request for the server's supported API versions, sent first on each connection.
     pub struct ApiVersionsRequest {
         /// Name of the client's software.
         client_software_name: String [3 +] [ignorable];
         /// Version of the client's software.
         client_software_version: String [3 +] [ignorable];
-        /// The cluster that the client expects to find; goes together with `node_id`.
+        /// The cluster ID that the client expects. It must be set together with `node_id`.
         cluster_id: Option<String> [5 +] [nullable 5] [ignorable];
         /// The node that the client expects to find, or -1.
         node_id: NodeId [5 +] [default -1] [ignorable];
-        /// The Quorate process that asks, if it is one: none or one. Not part of Kafka's protocol.
+        /// The sender's identity if it is a Quorate node, with at most one element. A Quorate
+        /// extension.
         process: Vec<PeerProcess> [3 +] [tag 10000] [ignorable];
     }
 
-    /// One start of a Quorate node.
+    /// The identity and capabilities of a running Quorate process.
     pub struct PeerProcess {
-        /// Its node id.
+        /// The node ID.
         node_id: NodeId [3 +];
-        /// Its data directory.
+        /// The ID of the node's data directory.
         directory_id: DirectoryId [3 +];
-        /// Drawn at random when it started.
+        /// Identifies one run of the process. It combines a disk identifier with random bits.
         start_id: i64 [3 +];
-        /// The voter ids of its configuration, ascending.
+        /// The voter IDs in the node's configuration, in ascending order.
         voters: Vec<NodeId> [3 +];
-        /// Host of its controller listener.
+        /// The host of the controller listener.
         host: String [3 +];
-        /// Port of its controller listener.
+        /// The port of the controller listener.
         port: u16 [3 +];
-        /// Host of its client listener; empty if it has none.
+        /// The host of the client listener, or empty if there is none.
         client_host: String [3 +];
-        /// Port of its client listener.
+        /// The port of the client listener.
         client_port: u16 [3 +];
-        /// The highest `kraft.version` that it supports.
+        /// The highest `kraft.version` that the node supports.
         kraft_version: i16 [3 +];
-        /// It can go on from a snapshot.
+        /// Whether the node can catch up from a snapshot.
         loads_snapshots: bool [3 +] [tag 0] [ignorable];
-        /// All its client listeners.
+        /// All client listeners of the node.
         client_listeners: Vec<LeaderEndpoint> [3 +] [tag 1] [ignorable];
-        /// In which of its files of users and rules it has entries; 0 if it does not say it.
+        /// Bit flags that describe the sender's security setup, or 0 if not reported.
+        ///
+        /// - bit 0: always set
+        /// - bit 1: the users file has entries
+        /// - bit 2: the ACL file has entries
+        /// - bit 3: an authorizer is configured
         security_files: i8 [3 +] [tag 2] [ignorable];
     }
 
-    /// What the server speaks.
+    /// The response to an ApiVersions request.
     pub struct ApiVersionsResponse {
-        /// NONE, 35 or 42.
+        /// The error code, such as `NONE`, `UNSUPPORTED_VERSION` or `INVALID_REQUEST`.
         error_code: ErrorCode [0 +];
         /// The APIs of this listener.
         api_keys: Vec<ApiVersion> [0 +];
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// Features and the levels that the server can do.
+        /// The features and feature levels that the server supports.
         supported_features: Vec<SupportedFeature> [3 +] [tag 0] [ignorable];
-        /// Counts changes of the finalized features; -1 if unknown.
+        /// The epoch of the finalized features, or -1 if unknown.
         finalized_features_epoch: i64 [3 +] [tag 1] [default -1] [ignorable];
         /// Features and the levels in force in the cluster.
         finalized_features: Vec<FinalizedFeature> [3 +] [tag 2] [ignorable];
-        /// Of Kafka's migration from ZooKeeper; never set by Quorate.
+        /// Whether a Kafka controller is ready to migrate from ZooKeeper. Quorate never sets it.
         zk_migration_ready: bool [3 +] [tag 3] [ignorable];
-        /// The Quorate process that responds, if the request named one. Not part of Kafka's
-        /// protocol.
+        /// The identity of the responding process. It is set only if the requester sent its own
+        /// identity. A Quorate extension.
         process: Vec<PeerProcess> [3 +] [tag 10000] [ignorable];
     }
 
-    /// Versions of one API.
+    /// The supported version range of one API.
     pub struct ApiVersion {
-        /// Number of the API; maybe one without a codec here.
+        /// The API key, which may be unknown to this crate.
         api_key: i16 [0 +];
         /// Lowest version, inclusive.
         min_version: i16 [0 +];
@@ -78,7 +84,7 @@ message! {
         max_version: i16 [0 +];
     }
 
-    /// Levels of one feature that the server can do.
+    /// The range of levels that the server supports for one feature.
     pub struct SupportedFeature {
         /// Name of the feature.
         name: String [3 +];
@@ -88,7 +94,7 @@ message! {
         max_version: i16 [3 +];
     }
 
-    /// Level of one feature that is in force.
+    /// The cluster-wide finalized level of one feature.
     pub struct FinalizedFeature {
         /// Name of the feature.
         name: String [3 +];

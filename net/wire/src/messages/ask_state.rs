@@ -1,38 +1,41 @@
-//! AskState (api key 16002): a request to the leader's state, without a record in the log. Not
-//! part of Kafka's protocol.
+//! AskState (api key 16002): queries the leader's state machine without appending to the log. A
+//! Quorate extension.
 
 use crate::codec::message::message;
 use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode};
 
-/// The `node_id` of a program whose node has not started.
+/// The `node_id` sent by an application whose node has not started yet.
 #[doc(hidden)]
 pub const NO_NODE: i32 = -1;
-/// The leader's refusal of a node. Release 0.3 also says it to [`NO_NODE`].
+/// The error message that the leader returns when it does not accept the sender as one of its
+/// replicas. Release 0.3 also returns this message if the sender's ID is [`NO_NODE`].
 #[doc(hidden)]
 pub const UNKNOWN_SENDER: &str =
     "this node does not fetch from the leader, or the leader refuses it";
 
 message! {
-    /// A majority confirms the leader before its state gets the request.
+    /// A query for the leader's state machine, served after a majority has confirmed the
+    /// leadership.
     pub struct AskStateRequest {
-        /// Only the leader of this epoch serves it.
+        /// The expected leader epoch. Only that epoch's leader serves the request.
         epoch: Epoch [0 +];
-        /// The sender.
+        /// The node ID of the sender.
         node_id: i32 [0 +];
-        /// The start id of its process, which must fetch from this leader.
+        /// The ID that the sending process generated at startup. The leader accepts the request
+        /// only if that same process is replicating from it.
         start: i64 [0 +];
-        /// The bytes for the state.
+        /// The opaque query to pass to the state machine.
         request: Option<Bytes> [0 +] [nullable 0];
     }
 
-    /// The response of the state.
+    /// The response to an AskState request.
     pub struct AskStateResponse {
-        /// NONE, or why the leader has not done all of it.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// Its bytes.
+        /// The state machine's opaque response.
         response: Option<Bytes> [0 +] [nullable 0];
     }
 }

@@ -5,79 +5,85 @@ use crate::{LeaderEndpoint, NodeEndpoint, NodeStamp};
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 message! {
-    /// A leader announces itself.
+    /// A new leader's announcement of its epoch to a voter.
     pub struct BeginQuorumEpochRequest {
-        /// The sender's cluster; null is accepted by Kafka.
+        /// The sender's cluster ID. Kafka also accepts `None`.
         cluster_id: Option<String> [0 +] [nullable 0];
-        /// The voter it is meant for; -1 if the sender does not say.
+        /// The node ID of the receiving voter, or -1 if not provided.
         voter_id: NodeId [1 +] [default -1] [ignorable];
-        /// Exactly one, or the request is invalid.
+        /// The topics. A valid request has exactly one.
         topics: Vec<BeginQuorumEpochTopic> [0 +];
         /// The leader's endpoints.
         leader_endpoints: Vec<LeaderEndpoint> [1 +] [ignorable];
-        /// The processes behind the voter ids. Not part of Kafka's protocol.
+        /// The data directory and process that currently act as each voter. A Quorate extension.
         holders: Vec<VoterHolder> [1 +] [tag 10000] [ignorable];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [1 +] [tag 10020] [ignorable];
     }
 
-    /// The process that holds a voter id.
+    /// The data directory and process that currently act as a given voter. They tell the voter
+    /// apart from another process that uses the same node ID.
     pub struct VoterHolder {
-        /// The voter.
+        /// The node ID of the voter.
         voter_id: NodeId [1 +];
-        /// Its data directory; zero if the id is vacant.
+        /// The ID of the voter's data directory, or zero if no process may currently act as this
+        /// voter.
         voter_directory_id: DirectoryId [1 +];
-        /// Its start id; 0 if unknown.
+        /// The ID that the voter's process generated at startup, or 0 if unknown.
         start_id: i64 [1 +];
     }
 
-    /// The topic of the quorum's log.
+    /// The topic entry in a BeginQuorumEpoch request.
     pub struct BeginQuorumEpochTopic {
-        /// Its name.
+        /// The topic name.
         topic_name: String [0 +];
-        /// Exactly one, or the request is invalid.
+        /// The partitions. A valid request has exactly one.
         partitions: Vec<BeginQuorumEpochPartition> [0 +];
     }
 
-    /// Who leads.
+    /// The new leader and epoch of a partition.
     pub struct BeginQuorumEpochPartition {
-        /// 0.
+        /// The partition index, which is always 0.
         partition_index: i32 [0 +];
-        /// Data directory of the voter it is meant for.
+        /// The directory ID of the receiving voter.
         voter_directory_id: DirectoryId [1 +] [ignorable];
-        /// The leader.
+        /// The node ID of the leader.
         leader_id: NodeId [0 +];
-        /// Its epoch.
+        /// The leader's epoch.
         leader_epoch: Epoch [0 +];
     }
 
-    /// Response to a BeginQuorumEpoch.
+    /// The response to a BeginQuorumEpoch request.
     pub struct BeginQuorumEpochResponse {
-        /// NONE, 42 or 104; then nothing else counts.
+        /// The error code, such as `NONE`, `INVALID_REQUEST` or `INCONSISTENT_CLUSTER_ID`. On an
+        /// error, the other fields are ignored.
         error_code: ErrorCode [0 +];
-        /// As in the request.
+        /// The result for each topic.
         topics: Vec<BeginQuorumEpochTopicResponse> [0 +];
         /// The leader's endpoint, if there is one and it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [1 +] [tag 10020] [ignorable];
     }
 
-    /// The topic of the quorum's log.
+    /// The topic entry in a BeginQuorumEpoch response.
     pub struct BeginQuorumEpochTopicResponse {
-        /// Its name.
+        /// The topic name.
         topic_name: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<BeginQuorumEpochPartitionResponse> [0 +];
     }
 
-    /// The voter's response.
+    /// The voter's result in a BeginQuorumEpoch response.
     pub struct BeginQuorumEpochPartitionResponse {
-        /// 0.
+        /// The partition index, which is always 0.
         partition_index: i32 [0 +];
-        /// NONE, 42, 74 or 125.
+        /// The error code, such as `NONE`, `INVALID_REQUEST`, `FENCED_LEADER_EPOCH` or
+        /// `INVALID_VOTER_KEY`.
         error_code: ErrorCode [0 +];
-        /// Leader of `leader_epoch`; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +];
         /// The voter's epoch.
         leader_epoch: Epoch [0 +];

@@ -4,9 +4,9 @@ use crate::codec::message::message;
 use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
-    /// Where a node's controller listener is, in responses of the raft APIs.
+    /// A node's controller endpoint, as returned in Raft responses.
     pub struct NodeEndpoint {
-        /// The node.
+        /// The node ID.
         node_id: NodeId [0 +];
         /// Host name or address.
         host: String [0 +];
@@ -14,74 +14,100 @@ message! {
         port: u16 [0 +];
     }
 
-    /// The client for which a node passes a request on. Not part of Kafka's protocol.
+    /// The client on whose behalf a node forwards a request. A Quorate extension.
     pub struct RequestSender {
-        /// Its user, as `User:NAME`.
+        /// The client's principal, as `User:NAME`.
         principal: String [0 +];
-        /// Another name of the same user, or null.
+        /// The principal name that release 0.2.0 derived from the client's certificate, if it
+        /// differs from the current name. ACL rules may use either.
         former_principal: Option<String> [0 +] [nullable 0];
-        /// Its IP address.
+        /// The client's IP address.
         host: String [0 +];
-        /// If it has logged in: the offset since which the log has its user. Otherwise -1.
+        /// The log offset at which the client's SASL user was created, or -1 without SASL.
         user_since: i64 [0 +] [tag 10000] [default -1] [ignorable];
     }
 
-    /// The history of a Quorate node's log, and the log versions that it knows. Not part of Kafka's
-    /// protocol.
+    /// Metadata about the sender that is attached to Raft messages. A Quorate extension.
+    ///
+    /// It lets the receiver check that the two nodes use compatible log format versions, and that
+    /// their logs have the same *history*. Logs have the same history if they descend from the same
+    /// bootstrap, restore or recovery.
     pub struct NodeStamp {
-        /// The backup or recovery that its history began with; 0 for none.
+        /// The ID of the backup or recovery from which the sender's log was created, or 0 for none.
         origin: i64 [0 +];
-        /// The id of its history; 0 if it knows none.
+        /// The ID shared by all logs that descend from the same bootstrap, restore or recovery as
+        /// the sender's log. It is 0 if unknown.
         history: i64 [0 +];
-        /// It begins a new history.
+        /// Whether the sender is bootstrapping a quorum and cannot announce the ID of its log yet.
         is_founding: bool [0 +];
-        /// The highest log version that it reads; 0 if the message has no stamp.
+        /// The highest log format version that the sender can read, or 0 if this struct is absent.
         readable_version: i8 [0 +];
-        /// The log version of its directory.
+        /// The log format version stored in the sender's data directory.
         stored_version: i8 [0 +];
-        /// The log version that all voters are to store.
+        /// The log format version that the leader wants all voters to store.
         wanted_version: i8 [0 +];
-        /// 0: it has no batch at offset 0. 1: it has one. 2: that is known to be committed.
+        /// The state of the sender's batch at offset 0: 0 if absent, 1 if present, 2 if known to be
+        /// committed.
         first_state: i8 [0 +];
-        /// The epoch of that batch.
+        /// The epoch of the batch at offset 0.
         first_epoch: Epoch [0 +];
-        /// Its checksum.
+        /// The checksum of the batch at offset 0.
         first_crc: i32 [0 +];
-        /// The epoch in which its history began; 0 for none.
+        /// The epoch in which the sender's log was restored from a backup or recovered, or 0 if
+        /// neither happened.
         origin_epoch: Epoch [0 +];
-        /// The offset since which it is the only voter; below -1 for none.
+        /// The offset at which the sender became the only voter. A value below -1 means unset.
         alone_since: Offset [0 +];
-        /// The epoch of its last record, if it knows no history; else 0.
+        /// The epoch of the last record in the sender's log, or 0 if unset.
+        ///
+        /// It helps to detect unrelated logs, and is set only while the log's ID (`history`) is
+        /// unknown.
         last_epoch: Epoch [0 +];
-        /// The offset since which it has several voters, if it knows no history; below -1 for none.
+        /// The offset of the sender's last committed voters record, if that record lists more than
+        /// one voter. A value below -1 means unset.
+        ///
+        /// It helps to detect unrelated logs, and is set only while the log's ID (`history`) is
+        /// unknown.
         several_since: Offset [0 +];
-        /// It must not lead.
+        /// Whether the sender is barred from becoming leader.
         is_locked: bool [0 +] [tag 0] [ignorable];
-        /// Its log names the voters.
+        /// Whether the sender's log contains the voter set.
         names_voters: bool [0 +] [tag 1] [ignorable];
-        /// The checksum of the voters with which it waits to begin a quorum; else 0.
+        /// The checksum of the initial voter list while the sender is waiting to bootstrap,
+        /// otherwise 0.
         founding_list: i32 [0 +] [tag 2] [ignorable];
-        /// The hash of the name that its quorum has stored; else 0.
+        /// The hash of the operator-assigned quorum name that the sender has stored on disk, or 0
+        /// if there is none.
         stored_name: i64 [0 +] [tag 3] [ignorable];
-        /// The hash of the name in its configuration, or 1.
+        /// The hash of the quorum name in the sender's configuration, or 1 if no name is
+        /// configured.
         configured_name: i64 [0 +] [tag 4] [ignorable];
-        /// No quorum has taken it in, and it has a name or is listed as a first voter.
+        /// Whether the sender has yet to join a quorum. Only a node that is configured with a
+        /// quorum name or as an initial voter sets this flag.
         is_new: bool [0 +] [tag 5] [ignorable];
-        /// The gap after its backup is 0: settled, 1: open, 2: agreed.
+        /// The sender's progress in skipping offsets after a restore from a backup. A restored log
+        /// skips ahead so that the offsets of lost records are never reused.
+        ///
+        /// - 0: the log has skipped ahead, or does not need to
+        /// - 1: the voters have not yet agreed how far to skip
+        /// - 2: the voters have agreed, but the log has not skipped yet
         gap: i8 [0 +] [tag 6] [ignorable];
-        /// Its time of day in seconds since 1970, while that gap is open; else 0.
+        /// The sender's Unix time in seconds, or 0 if unset.
+        ///
+        /// It is sent only after a restore from a backup, while the voters use their clocks to
+        /// choose the offset at which the log continues.
         clock_s: i64 [0 +] [tag 7] [ignorable];
     }
 
-    /// Where a node serves clients, in responses to Fetch and Produce.
+    /// A node's endpoint, as returned in Fetch and Produce responses.
     pub struct BrokerEndpoint {
-        /// The node.
+        /// The node ID.
         node_id: NodeId [0 +];
         /// Host name or address.
         host: String [0 +];
         /// TCP port.
         port: i32 [0 +];
-        /// Never set by Quorate.
+        /// The node's rack. Quorate never sets it.
         rack: Option<String> [0 +] [nullable 0];
     }
 
@@ -95,19 +121,20 @@ message! {
         port: u16 [0 +];
     }
 
-    /// What is wrong with one target of a reassignment. Quorate's own.
+    /// The reason why a node named in a partition reassignment cannot become a voter. A Quorate
+    /// extension.
     pub struct TargetError {
-        /// The replica that is to be a voter.
+        /// The ID of the node that the reassignment should make a voter.
         voter_id: NodeId [0 +];
-        /// Why it cannot be one now.
+        /// The reason why the node cannot become a voter yet.
         error_code: ErrorCode [0 +];
     }
 
-    /// The leader as whoever responds knows it.
+    /// The current leader and epoch as known to the responding node.
     pub struct LeaderIdAndEpoch {
-        /// The leader; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +] [default -1];
-        /// Its epoch; -1 if unknown.
+        /// The leader's epoch, or -1 if unknown.
         leader_epoch: Epoch [0 +] [default Epoch(-1)];
     }
 }

@@ -1,61 +1,61 @@
-//! CreateAcls (api key 30): more rules that say who may do what.
+//! CreateAcls (api key 30): adds ACL rules.
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Adds rules.
+    /// A request to add ACL rules.
     pub struct CreateAclsRequest {
-        /// The rules.
+        /// The ACL rules to add.
         creations: Vec<AclCreation> [0 +];
-        /// Whether the sender writes the rules of every node by itself. Not part of Kafka's
-        /// protocol.
+        /// Whether the change applies only to the receiving node's files. A Quorate extension.
         for_this_node: bool [2 +] [tag 10000] [ignorable];
-        /// Whether `quorate user` or `quorate acl` sends it, which may change the entries of nodes
-        /// and super users. Not part of Kafka's protocol.
+        /// Whether the request comes from the `quorate user` or `quorate acl` command. Only these
+        /// commands may change CLUSTER_ACTION rules, or the passwords of nodes and super users. A
+        /// Quorate extension.
         from_command: bool [2 +] [tag 10001] [ignorable];
-        /// The client, if a node passes its request on.
+        /// The original client, if a node is forwarding this request. A Quorate extension.
         sender: Vec<super::common::RequestSender> [2 +] [tag 10002] [ignorable];
     }
 
-    /// One rule.
+    /// An ACL rule to add.
     pub struct AclCreation {
-        /// Kind of the resource.
+        /// The ACL resource type: 2 for a topic, 3 for a group, 4 for the cluster.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// 3: literal. 4: prefixed.
+        /// The resource pattern type: 3 for literal, 4 for prefixed.
         resource_pattern_type: i8 [1 +] [default 3];
-        /// Whom it is for.
+        /// The principal to which the rule applies, as `User:NAME`.
         principal: String [0 +];
-        /// From where.
+        /// The client address to which the rule applies, or `*` for any.
         host: String [0 +];
-        /// The operation.
+        /// The code of the operation that the rule allows or denies.
         operation: i8 [0 +];
-        /// 2: denied. 3: allowed.
+        /// The permission type: 2 for deny, 3 for allow.
         permission_type: i8 [0 +];
     }
 
-    /// Response to a CreateAcls.
+    /// The response to a CreateAcls request.
     pub struct CreateAclsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// In the order of the request.
+        /// The result for each rule, in request order.
         results: Vec<AclCreationResult> [0 +];
     }
 
-    /// What came of one rule.
+    /// The result of adding one ACL rule.
     pub struct AclCreationResult {
-        /// NONE, or why it was not added.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
     }
 }
 
 impl CreateAclsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> CreateAclsResponse {
         let refused = self.creations.iter().map(|_| AclCreationResult {
             error_code: refusal.error,

@@ -5,21 +5,21 @@ use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a CreatePartitions request.
     pub struct CreatePartitionsRequest {
-        /// The topics.
+        /// The topics to which the request applies.
         topics: Vec<CreatePartitionsTopic> [0 +];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +];
-        /// Whether the request is only checked.
+        /// Whether to validate the request without applying it.
         validate_only: bool [0 +];
     }
 
-    /// A topic of the request.
+    /// A topic entry in a CreatePartitions request.
     pub struct CreatePartitionsTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// The new number of its partitions.
+        /// The new partition count.
         count: i32 [0 +];
         /// The replicas of each new partition.
         assignments: Option<Vec<PartitionReplicas>> [0 +] [nullable 0];
@@ -27,31 +27,31 @@ message! {
 
     /// The replicas of a partition.
     pub struct PartitionReplicas {
-        /// The nodes.
+        /// The node IDs of the replicas.
         broker_ids: Vec<i32> [0 +];
     }
 
-    /// The response.
+    /// The response to a CreatePartitions request.
     pub struct CreatePartitionsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// One for each entry of the request.
+        /// The result for each topic.
         results: Vec<CreatePartitionsResult> [0 +];
     }
 
-    /// The result for one topic.
+    /// The result for one topic in a CreatePartitions response.
     pub struct CreatePartitionsResult {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
     }
 }
 
 impl CreatePartitionsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> CreatePartitionsResponse {
         let refused = self.topics.iter().map(|topic| CreatePartitionsResult {
             name: topic.name.clone(),

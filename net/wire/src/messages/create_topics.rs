@@ -6,81 +6,81 @@ use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a CreateTopics request.
     pub struct CreateTopicsRequest {
-        /// The topics.
+        /// The topics to which the request applies.
         topics: Vec<NewTopic> [0 +];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +] [default 60_000];
-        /// Whether the request is only checked.
+        /// Whether to validate the request without applying it.
         validate_only: bool [0 +];
     }
 
     /// A topic to create.
     pub struct NewTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// The number of its partitions.
+        /// The number of partitions.
         num_partitions: i32 [0 +];
-        /// The number of its replicas.
+        /// The number of replicas per partition.
         replication_factor: i16 [0 +];
         /// The replicas of each partition.
         assignments: Vec<NewPartition> [0 +];
-        /// Configuration keys.
+        /// The configuration entries.
         configs: Vec<NewTopicConfig> [0 +];
     }
 
     /// The replicas of a partition.
     pub struct NewPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// The nodes.
+        /// The node IDs of the replicas.
         broker_ids: Vec<i32> [0 +];
     }
 
-    /// A configuration key of the request.
+    /// A configuration entry for a topic to create.
     pub struct NewTopicConfig {
-        /// Its name.
+        /// The configuration key.
         name: String [0 +];
-        /// Its value.
+        /// The configuration value.
         value: Option<String> [0 +] [nullable 0];
     }
 
-    /// The response.
+    /// The response to a CreateTopics request.
     pub struct CreateTopicsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// The topics.
+        /// The result for each topic.
         topics: Vec<CreatedTopic> [0 +];
     }
 
-    /// The result for one topic.
+    /// The result for one topic in a CreateTopics response.
     pub struct CreatedTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// The topic's id.
+        /// The topic ID.
         topic_id: Uuid [7 +] [ignorable];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// NONE, or the reason why `configs` is missing.
+        /// The error that prevented returning `configs`, or `NONE`.
         topic_config_error_code: ErrorCode [5 +] [tag 0] [ignorable];
-        /// The number of its partitions.
+        /// The number of partitions.
         num_partitions: i32 [5 +] [default -1] [ignorable];
-        /// The number of its replicas.
+        /// The number of replicas per partition.
         replication_factor: i16 [5 +] [default -1] [ignorable];
-        /// Configuration keys.
+        /// The configuration entries.
         configs: Option<Vec<CreatedTopicConfig>> [5 +] [nullable 0] [ignorable];
     }
 
-    /// A configuration key of the response.
+    /// A configuration entry of a created topic.
     pub struct CreatedTopicConfig {
-        /// Its name.
+        /// The configuration key.
         name: String [0 +];
-        /// Its value.
+        /// The configuration value.
         value: Option<String> [0 +] [nullable 0];
-        /// Whether it cannot be changed.
+        /// Whether the configuration entry is read-only.
         read_only: bool [0 +];
         /// The origin of the value.
         config_source: i8 [0 +];
@@ -90,7 +90,7 @@ message! {
 }
 
 impl CreateTopicsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> CreateTopicsResponse {
         let refused = self.topics.iter().map(|topic| CreatedTopic {
             name: topic.name.clone(),

@@ -1,85 +1,86 @@
-//! DeleteAcls (api key 31): fewer rules that say who may do what.
+//! DeleteAcls (api key 31): removes ACL rules.
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Removes the rules that match.
+    /// A request to remove the ACL rules that match any of its filters.
     pub struct DeleteAclsRequest {
-        /// What they match.
+        /// The filters that select the rules to remove.
         filters: Vec<DeleteAclsFilter> [0 +];
-        /// Whether the sender writes the rules of every node by itself. Not part of Kafka's
-        /// protocol.
+        /// Whether the change applies only to the receiving node's files. A Quorate extension.
         for_this_node: bool [2 +] [tag 10000] [ignorable];
-        /// Whether `quorate user` or `quorate acl` sends it, which may change the entries of nodes
-        /// and super users. Not part of Kafka's protocol.
+        /// Whether the request comes from the `quorate user` or `quorate acl` command. Only these
+        /// commands may change CLUSTER_ACTION rules, or the passwords of nodes and super users. A
+        /// Quorate extension.
         from_command: bool [2 +] [tag 10001] [ignorable];
-        /// The client, if a node passes its request on.
+        /// The original client, if a node is forwarding this request. A Quorate extension.
         sender: Vec<super::common::RequestSender> [2 +] [tag 10002] [ignorable];
     }
 
     /// Rules to remove; see [`DescribeAclsRequest`](crate::describe_acls::DescribeAclsRequest).
     pub struct DeleteAclsFilter {
-        /// Kind of the resource.
+        /// The resource type to match, or 1 for any.
         resource_type_filter: i8 [0 +];
-        /// Name of the resource.
+        /// The resource name to match, or `None` for any.
         resource_name_filter: Option<String> [0 +] [nullable 0];
-        /// How the name is compared.
+        /// The pattern type to match: 1 for any, 2 for all patterns that cover the name, 3 for
+        /// literal, 4 for prefixed.
         pattern_type_filter: i8 [1 +] [default 3];
-        /// Whom the rule is for.
+        /// The principal to match, or `None` for any.
         principal_filter: Option<String> [0 +] [nullable 0];
-        /// From where.
+        /// The host to match, or `None` for any.
         host_filter: Option<String> [0 +] [nullable 0];
-        /// The operation.
+        /// The operation code to match, or 1 for any.
         operation: i8 [0 +];
-        /// Denied or allowed.
+        /// The permission type to match: 1 for any, 2 for deny, 3 for allow.
         permission_type: i8 [0 +];
     }
 
-    /// Response to a DeleteAcls.
+    /// The response to a DeleteAcls request.
     pub struct DeleteAclsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// In the order of the request.
+        /// The result for each filter, in request order.
         filter_results: Vec<DeleteAclsFilterResult> [0 +];
     }
 
-    /// What came of one filter.
+    /// The result of one DeleteAcls filter.
     pub struct DeleteAclsFilterResult {
-        /// NONE, or why nothing was removed.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// What was removed.
+        /// The ACL rules that the filter removed.
         matching_acls: Vec<DeletedAcl> [0 +];
     }
 
-    /// One rule.
+    /// An ACL rule matched by a DeleteAcls filter.
     pub struct DeletedAcl {
-        /// NONE, or why it stays.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// Kind of the resource.
+        /// The ACL resource type: 2 for a topic, 3 for a group, 4 for the cluster.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// 3: literal. 4: prefixed.
+        /// The resource pattern type: 3 for literal, 4 for prefixed.
         pattern_type: i8 [1 +] [default 3];
-        /// Whom it was for.
+        /// The principal to which the rule applies, as `User:NAME`.
         principal: String [0 +];
-        /// From where.
+        /// The client address to which the rule applies, or `*` for any.
         host: String [0 +];
-        /// The operation.
+        /// The code of the operation that the rule allows or denies.
         operation: i8 [0 +];
-        /// 2: denied. 3: allowed.
+        /// The permission type: 2 for deny, 3 for allow.
         permission_type: i8 [0 +];
     }
 }
 
 impl DeleteAclsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteAclsResponse {
         let refused = self.filters.iter().map(|_| DeleteAclsFilterResult {
             error_code: refusal.error,

@@ -5,31 +5,31 @@ use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a DeleteGroups request.
     pub struct DeleteGroupsRequest {
-        /// The groups.
+        /// The IDs of the groups to delete.
         groups_names: Vec<String> [0 +];
     }
 
-    /// The response.
+    /// The response to a DeleteGroups request.
     pub struct DeleteGroupsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// One for each entry of the request.
+        /// The result for each group in the request.
         results: Vec<DeletedGroup> [0 +];
     }
 
     /// The result for one group.
     pub struct DeletedGroup {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
     }
 }
 
 impl DeleteGroupsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteGroupsResponse {
         let refused = self.groups_names.iter().map(|group| DeletedGroup {
             group_id: group.clone(),

@@ -5,59 +5,59 @@ use crate::codec::refusal::Refusal;
 use quorate_raft::{ErrorCode, Offset};
 
 message! {
-    /// The request.
+    /// The body of a DeleteRecords request.
     pub struct DeleteRecordsRequest {
-        /// The topics.
+        /// The topics to which the request applies.
         topics: Vec<DeleteRecordsTopic> [0 +];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +];
     }
 
-    /// A topic of the request.
+    /// A topic entry in a DeleteRecords request.
     pub struct DeleteRecordsTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<DeleteRecordsPartition> [0 +];
     }
 
-    /// A partition of the request.
+    /// A partition entry in a DeleteRecords request.
     pub struct DeleteRecordsPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// The first offset that stays.
+        /// The offset before which records are deleted.
         offset: Offset [0 +];
     }
 
-    /// The response.
+    /// The response to a DeleteRecords request.
     pub struct DeleteRecordsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// The topics.
+        /// The result for each topic.
         topics: Vec<DeleteRecordsTopicResponse> [0 +];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in a DeleteRecords response.
     pub struct DeleteRecordsTopicResponse {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The result for each partition.
         partitions: Vec<DeleteRecordsPartitionResponse> [0 +];
     }
 
-    /// The result for one partition.
+    /// The result for one partition in a DeleteRecords response.
     pub struct DeleteRecordsPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// Its first offset; -1 with an error.
+        /// The partition's log start offset, or -1 on an error.
         low_watermark: Offset [0 +];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
     }
 }
 
 impl DeleteRecordsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteRecordsResponse {
         let refused = |partition_index| DeleteRecordsPartitionResponse {
             partition_index,

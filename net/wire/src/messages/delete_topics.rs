@@ -6,47 +6,47 @@ use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a DeleteTopics request.
     pub struct DeleteTopicsRequest {
-        /// The topics.
+        /// The topics to which the request applies.
         topics: Vec<TopicToDelete> [6 +];
-        /// The topics, before v6.
+        /// The names of the topics to delete, used before version 6.
         topic_names: Vec<String> [0 - 5] [ignorable];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +];
     }
 
-    /// A topic, by its name or its id.
+    /// A topic to delete, identified by name or ID.
     pub struct TopicToDelete {
-        /// Its name.
+        /// The topic name.
         name: Option<String> [0 +] [nullable 0];
-        /// The topic's id.
+        /// The topic ID.
         topic_id: Uuid [0 +];
     }
 
-    /// The response.
+    /// The response to a DeleteTopics request.
     pub struct DeleteTopicsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// One for each entry of the request.
+        /// The result for each topic.
         responses: Vec<DeletedTopic> [0 +];
     }
 
-    /// The result for one topic.
+    /// The result for one topic in a DeleteTopics response.
     pub struct DeletedTopic {
-        /// Its name.
+        /// The topic name.
         name: Option<String> [0 +] [nullable 6] [default Some(String::new())];
-        /// The topic's id.
+        /// The topic ID.
         topic_id: Uuid [6 +] [ignorable];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [5 +] [nullable 0] [ignorable];
     }
 }
 
 impl DeleteTopicsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DeleteTopicsResponse {
         // Each version has only one of the two lists.
         let names = self

@@ -1,60 +1,61 @@
-//! DescribeAcls (api key 29): the rules that say who may do what.
+//! DescribeAcls (api key 29): lists ACL rules.
 
 use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Asks for the rules that match.
+    /// A request for the ACL rules that match a filter.
     pub struct DescribeAclsRequest {
-        /// Kind of the resource; 1 for any.
+        /// The resource type to match, or 1 for any.
         resource_type_filter: i8 [0 +];
-        /// Name of the resource; null for any.
+        /// The resource name to match, or `None` for any.
         resource_name_filter: Option<String> [0 +] [nullable 0];
-        /// 1: any. 2: all that apply to the name. 3: literal. 4: prefixed.
+        /// The pattern type to match: 1 for any, 2 for all patterns that cover the name, 3 for
+        /// literal, 4 for prefixed.
         pattern_type_filter: i8 [1 +] [default 3];
-        /// Whom the rule is for; null for anybody.
+        /// The principal to match, or `None` for any.
         principal_filter: Option<String> [0 +] [nullable 0];
-        /// From where; null for anywhere.
+        /// The host to match, or `None` for any.
         host_filter: Option<String> [0 +] [nullable 0];
-        /// The operation; 1 for any.
+        /// The operation code to match, or 1 for any.
         operation: i8 [0 +];
-        /// 1: any. 2: denied. 3: allowed.
+        /// The permission type to match: 1 for any, 2 for deny, 3 for allow.
         permission_type: i8 [0 +];
     }
 
-    /// The rules.
+    /// The response to a DescribeAcls request.
     pub struct DescribeAclsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, 31 or 54.
+        /// The error code, such as `NONE`, `CLUSTER_AUTHORIZATION_FAILED` or `SECURITY_DISABLED`.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// By resource.
+        /// The matching ACL rules, grouped by resource.
         resources: Vec<DescribedAclResource> [0 +];
     }
 
-    /// The rules of one resource.
+    /// The ACL rules of one resource.
     pub struct DescribedAclResource {
-        /// Kind of the resource.
+        /// The ACL resource type: 2 for a topic, 3 for a group, 4 for the cluster.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// 3: literal. 4: prefixed.
+        /// The resource pattern type: 3 for literal, 4 for prefixed.
         pattern_type: i8 [1 +] [default 3];
-        /// The rules.
+        /// The matching ACL rules of this resource.
         acls: Vec<DescribedAcl> [0 +];
     }
 
-    /// One rule.
+    /// An ACL rule in a DescribeAcls response.
     pub struct DescribedAcl {
-        /// Whom it is for.
+        /// The principal to which the rule applies, as `User:NAME`.
         principal: String [0 +];
-        /// From where.
+        /// The client address to which the rule applies, or `*` for any.
         host: String [0 +];
-        /// The operation.
+        /// The code of the operation that the rule allows or denies.
         operation: i8 [0 +];
-        /// 2: denied. 3: allowed.
+        /// The permission type: 2 for deny, 3 for allow.
         permission_type: i8 [0 +];
     }
 }

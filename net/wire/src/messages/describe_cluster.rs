@@ -13,69 +13,82 @@ pub const ENDPOINT_TYPE_CONTROLLER: i8 = 2;
 message! {
     /// Asks for the nodes of the cluster.
     pub struct DescribeClusterRequest {
-        /// Whether to say what the client may do to the cluster.
+        /// Whether the response should list the operations that the client may perform.
         include_cluster_authorized_operations: bool [0 +];
-        /// 1 for clients' listeners, 2 for controllers'.
+        /// The kind of endpoint to list: 1 for client listeners, 2 for controller listeners.
         endpoint_type: i8 [1 +] [default ENDPOINT_TYPE_BROKER];
         /// Whether to list fenced brokers; Quorate has none.
         include_fenced_brokers: bool [2 +];
-        /// The checksum of the users and rules of the node that asks; 0 if it has none.
-        /// Not part of Kafka's protocol.
+        /// A checksum of the sending node's users and ACL rules, or 0 if it has none. A Quorate
+        /// extension between nodes.
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
-        /// In which of those two files it has entries; 0 if it does not say it.
+        /// Bit flags that describe the sender's security setup, or 0 if not reported.
+        ///
+        /// - bit 0: always set
+        /// - bit 1: the users file has entries
+        /// - bit 2: the ACL file has entries
+        /// - bit 3: an authorizer is configured
         security_files: i8 [0 +] [tag 10001] [ignorable];
-        /// A checksum of the settings of its authorizer; 0 if it does not say it.
+        /// A checksum of the sender's authorizer settings, or 0 if not reported.
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
     }
 
-    /// The nodes of the cluster.
+    /// The response to a DescribeCluster request.
     pub struct DescribeClusterResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, 114 or 115.
+        /// The error code, such as `NONE`, `MISMATCHED_ENDPOINT_TYPE` or
+        /// `UNSUPPORTED_ENDPOINT_TYPE`.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// As in the request. Dropped for versions that lack it.
+        /// The kind of endpoint listed, echoed from the request.
         endpoint_type: i8 [1 +] [default ENDPOINT_TYPE_BROKER] [ignorable];
-        /// The cluster.
+        /// The cluster ID.
         cluster_id: String [0 +];
-        /// The leader; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         controller_id: NodeId [0 +] [default -1];
-        /// The nodes, with their endpoints of the kind asked for.
+        /// The nodes and their endpoints of the requested kind.
         brokers: Vec<DescribeClusterBroker> [0 +];
-        /// Bit set, or -2^31 when it was not asked for.
+        /// A bit set of the operations that the client may perform, or `i32::MIN` if not reported.
         cluster_authorized_operations: i32 [0 +] [default i32::MIN];
-        /// The checksum of the users and rules of the node that responds, for other nodes.
-        /// Not part of Kafka's protocol.
+        /// A checksum of the sending node's users and ACL rules, or 0 if it has none. A Quorate
+        /// extension between nodes.
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
-        /// In which of those two files it has entries; 0 if it does not say it.
+        /// Bit flags that describe the sender's security setup, or 0 if not reported.
+        ///
+        /// - bit 0: always set
+        /// - bit 1: the users file has entries
+        /// - bit 2: the ACL file has entries
+        /// - bit 3: an authorizer is configured
         security_files: i8 [0 +] [tag 10001] [ignorable];
-        /// A checksum of the settings of its authorizer; 0 if it does not say it.
+        /// A checksum of the sender's authorizer settings, or 0 if not reported.
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
-        /// The node that responds; -1 if it does not say it.
+        /// The ID of the responding node, or -1 if not reported.
         node_id: NodeId [0 +] [default -1] [tag 10003] [ignorable];
-        /// For so long, a new leader may not list all observers yet.
+        /// The remaining time in milliseconds during which a new leader's list of observers may be
+        /// incomplete.
         observers_known_in_ms: i64 [0 +] [tag 10004] [ignorable];
-        /// The id of the history of its log; 0 if it does not know or say it.
+        /// The ID shared by all logs that descend from the same bootstrap, restore or recovery as
+        /// the responding node's log. It is 0 if unknown.
         history_id: i64 [0 +] [tag 10005] [ignorable];
-        /// That history began with a restore or a recovery.
+        /// Whether the log was created by a restore from a backup or by a recovery.
         is_restored: bool [0 +] [tag 10006] [ignorable];
     }
 
-    /// A node.
+    /// A node in a DescribeCluster response.
     pub struct DescribeClusterBroker {
-        /// The node.
+        /// The node ID.
         broker_id: NodeId [0 +];
         /// Host name or address.
         host: String [0 +];
         /// TCP port.
         port: i32 [0 +];
-        /// Never set by Quorate.
+        /// The node's rack. Quorate never sets it.
         rack: Option<String> [0 +] [nullable 0];
-        /// Never set by Quorate. Dropped for versions that lack it.
+        /// Whether the broker is fenced. Quorate never sets it.
         is_fenced: bool [2 +] [ignorable];
-        /// All its client listeners, for other nodes. Not part of Kafka's protocol.
+        /// All client listeners of the node, sent only to other nodes. A Quorate extension.
         listeners: Vec<LeaderEndpoint> [0 +] [tag 10000] [ignorable];
     }
 }

@@ -10,81 +10,81 @@ pub const TOPIC_RESOURCE: i8 = 2;
 pub const NODE_RESOURCE: i8 = 4;
 
 message! {
-    /// Asks for configuration keys.
+    /// A request for the configuration of topics or nodes.
     pub struct DescribeConfigsRequest {
-        /// What is configured.
+        /// The topics, nodes or other resources to which the request applies.
         resources: Vec<DescribeConfigsResource> [0 +];
-        /// Whether to say where each value comes from.
+        /// Whether to include each entry's synonyms, which show where its value comes from.
         include_synonyms: bool [1 +];
-        /// Whether to explain each key.
+        /// Whether to include each entry's documentation.
         include_documentation: bool [3 +];
     }
 
-    /// A topic, a node or another resource.
+    /// A topic, node or other resource in a DescribeConfigs request.
     pub struct DescribeConfigsResource {
-        /// Its kind: 2 is a topic, 4 a node.
+        /// The resource type: 2 for a topic, 4 for a node.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// The keys; null for all.
+        /// The configuration keys to describe, or `None` for all.
         configuration_keys: Option<Vec<String>> [0 +] [nullable 0];
     }
 
-    /// Response to a DescribeConfigs.
+    /// The response to a DescribeConfigs request.
     pub struct DescribeConfigsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// As in the request.
+        /// The result for each resource in the request.
         results: Vec<DescribeConfigsResult> [0 +];
     }
 
-    /// The keys of one resource.
+    /// The configuration of one resource.
     pub struct DescribeConfigsResult {
-        /// NONE, or why there are none.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// Its kind.
+        /// The resource type: 2 for a topic, 4 for a node.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// The keys.
+        /// The configuration entries.
         configs: Vec<DescribedConfig> [0 +];
     }
 
-    /// A key and its value.
+    /// A configuration entry and its metadata.
     pub struct DescribedConfig {
-        /// Name of the key.
+        /// The configuration key.
         name: String [0 +];
-        /// Its value.
+        /// The configuration value.
         value: Option<String> [0 +] [nullable 0];
-        /// Whether it cannot be changed.
+        /// Whether the configuration entry is read-only.
         read_only: bool [0 +];
-        /// 1: it was set for the topic. 5: the default.
+        /// The source of the value, such as 1 for a topic override or 5 for the default.
         config_source: i8 [1 +] [default -1] [ignorable];
         /// Whether the value is a secret.
         is_sensitive: bool [0 +];
-        /// Where the value comes from.
+        /// The settings from which the value may be derived.
         synonyms: Vec<ConfigSynonym> [1 +] [ignorable];
-        /// 5: a number. 7: a list.
+        /// The data type of the value, such as 5 for a long or 7 for a list.
         config_type: i8 [3 +] [ignorable];
-        /// What the key is for.
+        /// The documentation of the configuration key.
         documentation: Option<String> [3 +] [nullable 0] [ignorable];
     }
 
-    /// Another name of a key.
+    /// A setting from which a configuration value may be derived.
     pub struct ConfigSynonym {
-        /// The name.
+        /// The configuration key.
         name: String [1 +];
-        /// Its value.
+        /// The configuration value.
         value: Option<String> [1 +] [nullable 0];
-        /// As [`DescribedConfig::config_source`].
+        /// The source of the value, encoded like [`DescribedConfig::config_source`].
         source: i8 [1 +];
     }
 }
 
 impl DescribeConfigsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DescribeConfigsResponse {
         // The configuration of a node belongs to the cluster.
         let error_of = |resource_type| match refusal.error {

@@ -6,61 +6,62 @@ use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a DescribeGroups request.
     pub struct DescribeGroupsRequest {
-        /// The groups.
+        /// The IDs of the groups to describe.
         groups: Vec<String> [0 +];
-        /// Whether the client asks for its rights.
+        /// Whether the response should list the operations that the client may perform.
         include_authorized_operations: bool [3 +];
     }
 
-    /// The response.
+    /// The response to a DescribeGroups request.
     pub struct DescribeGroupsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// The groups.
+        /// The description of each requested group.
         groups: Vec<DescribedGroup> [0 +];
     }
 
-    /// One group.
+    /// The state and members of a consumer group.
     pub struct DescribedGroup {
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [6 +] [nullable 0] [ignorable];
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
-        /// `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Stable` or `Dead`.
+        /// The group state: `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Stable` or
+        /// `Dead`.
         group_state: String [0 +];
-        /// `consumer`, or `connect`.
+        /// The group's protocol type, such as `consumer` or `connect`.
         protocol_type: String [0 +];
-        /// The way to assign partitions.
+        /// The name of the group's partition assignment strategy.
         protocol_data: String [0 +];
-        /// Its members.
+        /// The members of the group.
         members: Vec<DescribedMember> [0 +];
-        /// The client's rights as bits; the default if they are not reported.
+        /// A bit set of the operations that the client may perform, or `i32::MIN` if not reported.
         authorized_operations: i32 [3 +] [default i32::MIN];
     }
 
-    /// One member.
+    /// A member of a described consumer group.
     pub struct DescribedMember {
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// The member's fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [4 +] [nullable 0] [ignorable];
-        /// Its `client.id`.
+        /// The member's `client.id`.
         client_id: String [0 +];
-        /// Its address.
+        /// The member's IP address.
         client_host: String [0 +];
-        /// Its subscription.
+        /// The member's serialized subscription.
         member_metadata: Option<Bytes> [0 +] [default Some(Bytes::new())];
-        /// Its partitions.
+        /// The member's serialized partition assignment.
         member_assignment: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 }
 
 impl DescribeGroupsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DescribeGroupsResponse {
         let refused = self.groups.iter().map(|group| DescribedGroup {
             group_id: group.clone(),

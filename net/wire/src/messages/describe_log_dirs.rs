@@ -7,61 +7,61 @@ use quorate_raft::ErrorCode;
 message! {
     /// Asks a node for its data directories.
     pub struct DescribeLogDirsRequest {
-        /// The topics; null for all.
+        /// The topics to describe, or `None` for all.
         topics: Option<Vec<DescribeLogDirsTopic>> [0 +] [nullable 0];
     }
 
-    /// A topic of the request.
+    /// A topic entry in a DescribeLogDirs request.
     pub struct DescribeLogDirsTopic {
-        /// Its name.
+        /// The topic name.
         topic: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<i32> [0 +];
     }
 
-    /// Response to a DescribeLogDirs.
+    /// The response to a DescribeLogDirs request.
     pub struct DescribeLogDirsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or what is wrong with the request as a whole.
+        /// The top-level error code, or `NONE` on success.
         error_code: ErrorCode [3 +] [ignorable];
-        /// The directories.
+        /// The node's data directories.
         results: Vec<LogDir> [0 +];
     }
 
     /// A data directory.
     pub struct LogDir {
-        /// NONE, or what is wrong with the directory.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Its absolute path.
+        /// The absolute path of the directory.
         log_dir: String [0 +];
-        /// The topics in it.
+        /// The topics stored in the directory.
         topics: Vec<LogDirTopic> [0 +];
-        /// Size of its volume in bytes; -1 if unknown.
+        /// The size of the volume in bytes, or -1 if unknown.
         total_bytes: i64 [4 +] [default -1] [ignorable];
-        /// Free bytes of its volume; -1 if unknown.
+        /// The free space on the volume in bytes, or -1 if unknown.
         usable_bytes: i64 [4 +] [default -1] [ignorable];
-        /// Whether new partitions avoid it.
+        /// Whether the directory is closed to new partitions.
         is_cordoned: bool [5 +] [ignorable];
     }
 
     /// A topic in a data directory.
     pub struct LogDirTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<LogDirPartition> [0 +];
     }
 
     /// A partition in a data directory.
     pub struct LogDirPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// Size of its segments in bytes.
+        /// The total size of the partition's segments in bytes.
         partition_size: i64 [0 +];
-        /// Records that it lacks.
+        /// The number of offsets by which this replica lags.
         offset_lag: i64 [0 +];
-        /// Whether it is a copy that is to replace the partition in another directory.
+        /// Whether this is a future replica that will replace the one in another directory.
         is_future_key: bool [0 +];
     }
 }

@@ -1,4 +1,4 @@
-//! DescribeQuorum (api key 55): voters and observers, and how far each of them is (KIP-595).
+//! DescribeQuorum (api key 55): reports the replication progress of voters and observers (KIP-595).
 
 use crate::codec::message::message;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
@@ -10,108 +10,114 @@ message! {
         topics: Vec<DescribeQuorumTopic> [0 +];
     }
 
-    /// A topic of the question.
+    /// A topic entry in a DescribeQuorum request.
     pub struct DescribeQuorumTopic {
-        /// Its name.
+        /// The topic name.
         topic_name: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<DescribeQuorumPartition> [0 +];
     }
 
-    /// A partition of the question.
+    /// A partition entry in a DescribeQuorum request.
     pub struct DescribeQuorumPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
     }
 
-    /// State of the quorum.
+    /// The response to a DescribeQuorum request.
     pub struct DescribeQuorumResponse {
-        /// NONE, or what is wrong with the request as a whole.
+        /// The top-level error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [2 +] [nullable 2] [ignorable];
-        /// As in the request.
+        /// The result for each topic.
         topics: Vec<DescribeQuorumTopicResponse> [0 +];
         /// The voters and their listeners. Dropped for versions that lack it.
         nodes: Vec<DescribeQuorumNode> [2 +] [ignorable];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in a DescribeQuorum response.
     pub struct DescribeQuorumTopicResponse {
-        /// Its name.
+        /// The topic name.
         topic_name: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<DescribeQuorumPartitionResponse> [0 +];
     }
 
     /// The quorum of a partition.
     pub struct DescribeQuorumPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// NONE, 3 or 6.
+        /// The error code, such as `NONE`, `UNKNOWN_TOPIC_OR_PARTITION` or
+        /// `NOT_LEADER_OR_FOLLOWER`.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [2 +] [nullable 2] [ignorable];
-        /// The leader; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +];
-        /// Its epoch.
+        /// The leader's epoch.
         leader_epoch: Epoch [0 +];
         /// First offset that is not committed; -1 if unknown.
         high_watermark: Offset [0 +];
-        /// The voters.
+        /// The replication state of each voter.
         current_voters: Vec<DescribedReplica> [0 +];
-        /// Who fetches without being a voter.
+        /// The replication state of each non-voting replica.
         observers: Vec<DescribedReplica> [0 +];
-        /// The voters at the end of the reassignment that is under way. Quorate's own.
+        /// The nodes that should be voters once the partition reassignment in progress completes. A
+        /// Quorate extension.
         targets: Vec<DescribedTarget> [0 +] [tag 10000] [ignorable];
-        /// Problems that the leader has noticed. Quorate's own.
+        /// The problems that the leader has detected. A Quorate extension.
         problems: Vec<DescribedProblem> [0 +] [tag 10001] [ignorable];
     }
 
-    /// A voter that a reassignment is to have.
+    /// A node that should be a voter once a partition reassignment completes.
     pub struct DescribedTarget {
-        /// The replica.
+        /// The node ID of the replica.
         replica_id: NodeId [0 +];
-        /// Its data directory.
+        /// The replica's directory ID.
         replica_directory_id: DirectoryId [0 +];
-        /// NONE if it is a voter or could be one; 8 if it does not fetch, 9 if it lacks records, 35
-        /// if it cannot be a voter.
+        /// Whether the node is ready to become a voter.
+        ///
+        /// - `NONE`: it is a voter or can become one
+        /// - `BROKER_NOT_AVAILABLE`: it is not fetching from the leader
+        /// - `REPLICA_NOT_AVAILABLE`: it has not caught up
+        /// - `UNSUPPORTED_VERSION`: it is unable to act as a voter
         error_code: ErrorCode [0 +];
-        /// Records that it lacks.
+        /// The number of records by which the prospective voter lags behind the leader.
         lag: i64 [0 +];
     }
 
-    /// A problem of the quorum.
+    /// A problem that the leader has detected in the quorum.
     pub struct DescribedProblem {
-        /// What is wrong, as a name.
+        /// The name of the problem's category.
         kind: String [0 +];
-        /// The node that it is about.
+        /// The ID of the affected node.
         node_id: NodeId [0 +];
-        /// Where that node is, or should be.
+        /// The actual or expected address of the affected node.
         address: String [0 +];
-        /// The details.
+        /// A human-readable description of the problem.
         text: String [0 +];
     }
 
-    /// How far one replica is, as the leader knows it.
+    /// The leader's view of one replica's progress.
     pub struct DescribedReplica {
-        /// The replica.
+        /// The node ID of the replica.
         replica_id: NodeId [0 +];
-        /// Its data directory. Dropped for versions that lack it.
+        /// The replica's directory ID.
         replica_directory_id: DirectoryId [2 +] [ignorable];
-        /// Its log end offset; -1 if unknown.
+        /// The replica's log end offset, or -1 if unknown.
         log_end_offset: Offset [0 +];
-        /// When it last fetched, in ms since 1970; -1 if unknown.
+        /// The Unix time in milliseconds of the replica's last fetch, or -1 if unknown.
         last_fetch_timestamp: i64 [1 +] [default -1] [ignorable];
-        /// When it last had everything, in ms since 1970; -1 if unknown.
+        /// The Unix time in milliseconds at which the replica was last caught up, or -1 if unknown.
         last_caught_up_timestamp: i64 [1 +] [default -1] [ignorable];
     }
 
     /// A voter and where it listens.
     pub struct DescribeQuorumNode {
-        /// The voter.
+        /// The node ID of the voter.
         node_id: NodeId [2 +];
-        /// Its listeners.
+        /// The voter's controller endpoints.
         listeners: Vec<DescribeQuorumListener> [2 +];
     }
 
@@ -127,7 +133,7 @@ message! {
 }
 
 impl DescribeQuorumRequest {
-    /// Asks about the log of `topic`.
+    /// Creates a request for partition 0 of `topic`.
     #[doc(hidden)]
     #[must_use]
     pub fn of(topic: &str) -> Self {
@@ -142,7 +148,7 @@ impl DescribeQuorumRequest {
 }
 
 impl DescribeQuorumResponse {
-    /// The description of the log, if a leader has given it.
+    /// Returns the partition's quorum state if the response has no error and names a leader.
     #[doc(hidden)]
     #[must_use]
     pub fn leaders_view(&self) -> Option<&DescribeQuorumPartitionResponse> {

@@ -7,80 +7,80 @@ use crate::{DecodeError, EncodeError, Reader, Uuid, Writer};
 use quorate_raft::{Epoch, ErrorCode};
 
 message! {
-    /// The request.
+    /// The body of a DescribeTopicPartitions request.
     pub struct DescribeTopicPartitionsRequest {
-        /// The topics; empty for all.
+        /// The topics to describe, or empty for all.
         topics: Vec<TopicName> [0 +];
-        /// The most partitions in one response.
+        /// The maximum number of partitions in the response.
         response_partition_limit: i32 [0 +] [default 2000];
-        /// The start of this page.
+        /// The pagination cursor at which to start.
         cursor: Option<Cursor> [0 +] [nullable 0];
     }
 
-    /// A topic of the request.
+    /// A topic entry in a DescribeTopicPartitions request.
     pub struct TopicName {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
     }
 
-    /// The first partition of a page.
+    /// A pagination cursor, which names the first partition of a page.
     pub struct Cursor {
-        /// The topic.
+        /// The topic name.
         topic_name: String [0 +];
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
     }
 
-    /// The response.
+    /// The response to a DescribeTopicPartitions request.
     pub struct DescribeTopicPartitionsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// The topics.
+        /// The result for each topic.
         topics: Vec<DescribedTopic> [0 +];
         /// The start of the next page; null after the last one.
         next_cursor: Option<Cursor> [0 +] [nullable 0];
     }
 
-    /// One topic.
+    /// The metadata of one topic.
     pub struct DescribedTopic {
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Its name.
+        /// The topic name.
         name: Option<String> [0 +] [nullable 0];
-        /// The topic's id.
+        /// The topic ID.
         topic_id: Uuid [0 +];
-        /// Whether tools hide it.
+        /// Whether this is an internal Kafka topic.
         is_internal: bool [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<DescribedPartition> [0 +];
-        /// The client's rights as bits; the default if they are not reported.
+        /// A bit set of the operations that the client may perform, or `i32::MIN` if not reported.
         topic_authorized_operations: i32 [0 +] [default i32::MIN];
     }
 
-    /// One partition.
+    /// The leader and replicas of one partition.
     pub struct DescribedPartition {
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// Its leader; -1 for none.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: i32 [0 +];
         /// The leader's epoch.
         leader_epoch: Epoch [0 +] [default Epoch(-1)];
-        /// Its replicas.
+        /// The nodes that host a replica of the partition.
         replica_nodes: Vec<i32> [0 +];
-        /// The replicas that are in sync.
+        /// The in-sync replicas.
         isr_nodes: Vec<i32> [0 +];
         /// Other replicas that could lead. Java's client fails on null.
         eligible_leader_replicas: Option<Vec<i32>> [0 +] [nullable 0] [default Some(Vec::new())];
-        /// The last such replicas.
+        /// The last known eligible leader replicas.
         last_known_elr: Option<Vec<i32>> [0 +] [nullable 0] [default Some(Vec::new())];
-        /// The replicas that are down.
+        /// The replicas that are offline.
         offline_replicas: Vec<i32> [0 +];
     }
 }
 
-/// One byte stands before a struct that may be null: -1 for null, else 1.
+/// A nullable struct is prefixed with one byte: -1 for null, otherwise 1.
 impl Field for Option<Cursor> {
     fn size_min(_: Layout) -> usize {
         1
@@ -108,7 +108,7 @@ impl Field for Option<Cursor> {
 }
 
 impl DescribeTopicPartitionsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> DescribeTopicPartitionsResponse {
         let refused = self.topics.iter().map(|topic| DescribedTopic {
             name: Some(topic.name.clone()),

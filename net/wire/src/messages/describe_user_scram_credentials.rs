@@ -1,87 +1,96 @@
-//! DescribeUserScramCredentials (api key 50): who can log in, without secrets (KIP-554).
+//! DescribeUserScramCredentials (api key 50): lists SCRAM users and their mechanisms (KIP-554).
 
 use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Asks for users.
+    /// A request to list SCRAM users and their mechanisms.
     pub struct DescribeUserScramCredentialsRequest {
-        /// Their names; null for all.
+        /// The users to describe, or `None` for all.
         users: Option<Vec<UserName>> [0 +] [nullable 0];
-        /// Asks for the files of users and rules instead. Not part of Kafka's protocol.
+        /// Whether to return the node's users and ACL files instead of a listing. A Quorate
+        /// extension.
         wants_files: bool [0 +] [tag 10000] [ignorable];
-        /// Asks where users and rules are kept instead. Not part of Kafka's protocol.
+        /// Whether to report where users and ACL rules are stored instead of listing users. A
+        /// Quorate extension.
         wants_status: bool [0 +] [tag 10001] [ignorable];
-        /// The status is to have all users and rules of the log, for a backup.
+        /// Whether the response should include all users and ACL rules in the log, for a backup.
+        /// Used together with `wants_status`.
         wants_tables: bool [0 +] [tag 10002] [ignorable];
-        /// The status is to say why the node cannot switch to the log.
+        /// Whether the response should say what prevents moving users and ACL rules from files into
+        /// the log. Used together with `wants_status`.
         wants_obstacle: bool [0 +] [tag 10003] [ignorable];
     }
 
-    /// A user.
+    /// A user to describe.
     pub struct UserName {
-        /// The name.
+        /// The user name.
         name: String [0 +];
     }
 
-    /// The users.
+    /// The response to a DescribeUserScramCredentials request.
     pub struct DescribeUserScramCredentialsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE or 31.
+        /// The error code, such as `NONE` or `CLUSTER_AUTHORIZATION_FAILED`.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// By user.
+        /// The result for each user.
         results: Vec<DescribedUser> [0 +];
-        /// The files that the node has loaded, if they were asked for.
+        /// The node's loaded users and ACL files, if requested.
         files: Vec<SecurityFiles> [0 +] [tag 10000] [ignorable];
-        /// The status, if it was asked for. Older releases have none.
+        /// The storage status of users and ACL rules, if requested. Older releases omit it.
         status: Vec<AccessStatus> [0 +] [tag 10001] [ignorable];
     }
 
-    /// Where a node keeps users and rules. Not part of Kafka's protocol.
+    /// A report on whether a node stores users and ACL rules in files or in the log. A Quorate
+    /// extension.
     #[doc(hidden)]
     pub struct AccessStatus {
-        /// They are records of the log.
+        /// Whether users and ACL rules are stored in the log.
         is_in_log: bool [0 +];
-        /// The log began with a backup that lacked them, and no files were imported since.
+        /// Whether the log's users and ACL rules are missing because it was restored from a backup
+        /// that omitted them. Importing users and rules from files clears this flag.
         is_withheld: bool [0 +];
-        /// The node has `authorizer.class.name`.
+        /// Whether `authorizer.class.name` is set on the node.
         has_authorizer: bool [0 +];
-        /// The checksum of its files and of the settings of its authorizer.
+        /// A checksum of the node's users file, ACL file and authorizer settings.
         checksum: i64 [0 +];
-        /// Why it cannot switch to the log, if that was asked for.
+        /// A problem with the node's security files, reported only on request.
+        ///
+        /// Before users and ACL rules are imported into the log, it says what prevents the import.
+        /// Afterwards, it says why a file is not in effect.
         obstacle: Option<String> [0 +] [nullable 0];
-        /// The committed users and rules, if they were asked for.
+        /// The encoded committed users and ACL rules, if requested.
         tables: Option<bytes::Bytes> [0 +] [nullable 0];
     }
 
-    /// The texts of a node's files. Not part of Kafka's protocol.
+    /// The contents of a node's users and ACL files. A Quorate extension.
     pub struct SecurityFiles {
-        /// Its users; null if it has no such file.
+        /// The contents of the users file, if it exists.
         users: Option<bytes::Bytes> [0 +] [nullable 0];
-        /// Its rules; null if it has no such file.
+        /// The contents of the ACL file, if it exists.
         rules: Option<bytes::Bytes> [0 +] [nullable 0];
     }
 
-    /// How one user can log in.
+    /// The SCRAM mechanisms of one user.
     pub struct DescribedUser {
-        /// The name.
+        /// The user name.
         user: String [0 +];
-        /// NONE, or 91 if there is no such user.
+        /// The error code, which is `RESOURCE_NOT_FOUND` for an unknown user.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// By mechanism.
+        /// One entry for each of the user's SCRAM mechanisms.
         credential_infos: Vec<CredentialInfo> [0 +];
     }
 
-    /// What is stored for one mechanism.
+    /// The non-secret parameters of a SCRAM credential.
     pub struct CredentialInfo {
-        /// 1: SCRAM-SHA-256. 2: SCRAM-SHA-512.
+        /// The SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
         mechanism: i8 [0 +];
-        /// How often the password was hashed.
+        /// The PBKDF2 iteration count.
         iterations: i32 [0 +];
     }
 }

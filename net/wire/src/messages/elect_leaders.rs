@@ -1,59 +1,59 @@
-//! ElectLeaders (api key 43): a client wants other leaders of partitions. Quorate refuses it.
+//! ElectLeaders (api key 43): triggers partition leader elections. Quorate rejects it.
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of an ElectLeaders request.
     pub struct ElectLeadersRequest {
-        /// 0: the preferred replica. 1: any replica.
+        /// The election type: 0 for preferred, 1 for unclean.
         election_type: i8 [1 +];
-        /// The partitions; null for all.
+        /// The partitions for which to elect leaders, or `None` for all.
         topic_partitions: Option<Vec<ElectionTopic>> [0 +] [nullable 0];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +] [default 60_000];
     }
 
-    /// A topic of the request.
+    /// A topic entry in an ElectLeaders request.
     pub struct ElectionTopic {
-        /// The topic.
+        /// The topic name.
         topic: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<i32> [0 +];
     }
 
-    /// The response.
+    /// The response to an ElectLeaders request.
     pub struct ElectLeadersResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [1 +] [ignorable];
-        /// One for each entry of the request.
+        /// The result for each topic.
         results: Vec<ElectionTopicResponse> [0 +];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in an ElectLeaders response.
     pub struct ElectionTopicResponse {
-        /// The topic.
+        /// The topic name.
         topic: String [0 +];
-        /// Its partitions.
+        /// The result for each partition.
         partitions: Vec<ElectionPartitionResponse> [0 +];
     }
 
-    /// The result for one partition.
+    /// The result for one partition in an ElectLeaders response.
     pub struct ElectionPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
     }
 }
 
 impl ElectLeadersRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> ElectLeadersResponse {
         let Some(topics) = &self.topic_partitions else {
             return ElectLeadersResponse {

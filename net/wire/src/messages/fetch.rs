@@ -1,7 +1,7 @@
-//! Fetch (api key 1): how consumers read and how replicas replicate (KIP-595).
+//! Fetch (api key 1): reads records, for both consumers and replication (KIP-595).
 //!
-//! From version 13 on a topic goes by its id, before by its name; whoever fills in a request for an
-//! unknown version sets both.
+//! Topics are identified by name before version 13 and by ID from then on. Set both if the version
+//! is not known yet.
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
@@ -9,12 +9,12 @@ use crate::{BrokerEndpoint, LeaderIdAndEpoch, NodeStamp, Uuid};
 use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 
-/// The longest prefix of a [`KeyFilter`]. A longer one gets INVALID_REQUEST.
+/// The maximum prefix length in a [`KeyFilter`]. Longer prefixes fail with INVALID_REQUEST.
 #[doc(hidden)]
 pub const PREFIX_BYTES_MAX: usize = 32 << 10;
 
 impl FetchRequest {
-    /// The replica that fetches, wherever the version has it; -1 for a consumer.
+    /// Returns the ID of the fetching replica in any version, or -1 for a consumer.
     #[must_use]
     pub fn fetching_replica(&self) -> NodeId {
         if self.replica_state.replica_id >= 0 {
@@ -24,7 +24,7 @@ impl FetchRequest {
         }
     }
 
-    /// Whether the replica that fetches stands where `version` has it.
+    /// Returns whether the replica ID is in the field that `version` uses.
     #[must_use]
     pub fn is_placed_for(&self, version: i16) -> bool {
         if version >= 15 {
@@ -34,7 +34,7 @@ impl FetchRequest {
         }
     }
 
-    /// Puts the replica that fetches into the field that `version` has for it.
+    /// Moves the replica ID into the field that `version` uses.
     pub fn place_replica(&mut self, version: i16) {
         let id = self.fetching_replica();
         if version >= 15 {
@@ -48,220 +48,242 @@ impl FetchRequest {
 }
 
 message! {
-    /// Asks for records.
+    /// A request for records, from a consumer or a replica.
     pub struct FetchRequest {
-        /// The sender's cluster; replicas always say it.
+        /// The sender's cluster ID, which replicas send once they know it.
         cluster_id: Option<String> [12 +] [nullable 12] [tag 0] [ignorable];
         /// The replica that fetches, before v15; -1 for a consumer.
         replica_id: NodeId [0 - 14] [default -1];
         /// The replica that fetches, from v15 on.
         replica_state: ReplicaState [15 +] [tag 1];
-        /// How long the response may be held when there is nothing, in ms.
+        /// The maximum time in milliseconds to wait for records.
         max_wait_ms: i32 [0 +];
-        /// Fewest bytes worth a response before `max_wait_ms`.
+        /// The minimum number of bytes needed to respond before `max_wait_ms` expires.
         min_bytes: i32 [0 +];
-        /// Bound for the records of the response, in bytes; one whole batch is always sent.
+        /// The maximum size of the returned records. A single larger batch is still returned whole.
         max_bytes: i32 [3 +] [default i32::MAX] [ignorable];
-        /// 0: read uncommitted, 1: read committed transactions.
+        /// The isolation level: 0 for read uncommitted, 1 for read committed.
         isolation_level: i8 [4 +] [ignorable];
-        /// Session of incremental fetches; 0 for none.
+        /// The ID of the incremental fetch session, or 0 for none.
         session_id: i32 [7 +] [ignorable];
-        /// Count within the session; -1 outside of sessions.
+        /// The request's sequence number in its fetch session, or -1 without a session.
         session_epoch: i32 [7 +] [default -1] [ignorable];
-        /// What to fetch.
+        /// The topics to which the request applies.
         topics: Vec<FetchTopic> [0 +];
-        /// What to take out of the session.
+        /// The partitions to remove from the fetch session.
         forgotten_topics_data: Vec<ForgottenTopic> [7 +];
         /// The consumer's rack.
         rack_id: String [11 +] [ignorable];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [12 +] [tag 10020] [ignorable];
     }
 
-    /// The replica that fetches.
+    /// The identity of the fetching replica.
     pub struct ReplicaState {
-        /// Its id; -1 for a consumer, or an observer without an id.
+        /// The replica's node ID, or -1 for a consumer or an observer without an ID.
         replica_id: NodeId [15 +] [default -1];
-        /// A broker's epoch; replicas of a metadata quorum say -1.
+        /// The broker epoch, which is -1 for Raft replicas.
         replica_epoch: i64 [15 +] [default -1];
     }
 
     /// A topic to fetch from.
     pub struct FetchTopic {
-        /// Its name, before v13.
+        /// The topic name, used before version 13.
         topic: String [0 - 12] [ignorable];
-        /// Its id, from v13 on.
+        /// The topic ID, used from version 13.
         topic_id: Uuid [13 +] [ignorable];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<FetchPartition> [0 +];
     }
 
     /// A partition to fetch from.
     pub struct FetchPartition {
-        /// The partition.
+        /// The partition index.
         partition: i32 [0 +];
-        /// The sender's epoch; -1 if it does not say.
+        /// The leader epoch known to the sender, or -1 if not provided.
         current_leader_epoch: Epoch [9 +] [default Epoch(-1)] [ignorable];
-        /// First offset wanted; from a replica its log end offset.
+        /// The first offset to fetch. A replica sends its log end offset.
         fetch_offset: Offset [0 +] [varies 0];
         /// Epoch of the replica's last record; -1 from a consumer.
         last_fetched_epoch: Epoch [12 +] [default Epoch(-1)];
-        /// The replica's log start offset; -1 if it does not say.
+        /// The replica's log start offset, or -1 if not provided.
         log_start_offset: Offset [5 +] [default Offset(-1)] [ignorable];
-        /// Bound for this partition, in bytes. Replicas say 0, and it does not count.
+        /// The maximum bytes to return for this partition. Ignored for replicas, which send 0.
         partition_max_bytes: i32 [0 +];
-        /// The replica's data directory.
+        /// The replica's directory ID.
         replica_directory_id: DirectoryId [17 +] [tag 0] [ignorable];
-        /// The replica's high watermark, -1 if it knows none; `i64::MAX` says nothing (KIP-1166).
+        /// The replica's high watermark: -1 if unknown, `i64::MAX` if not provided (KIP-1166).
         high_watermark: Offset [18 +] [tag 1] [default Offset(i64::MAX)] [ignorable] [varies 1];
-        /// An observer asks how far behind it is. Quorate's own, and said to Quorate alone.
+        /// Whether an observer wants the response to report its lag. A Quorate extension.
         wants_lag: bool [12 +] [tag 10000] [ignorable];
-        /// How long the replica had the records of the response before when it sent this, in us; -1
-        /// if there were none. Quorate's own as well.
+        /// The microseconds between receiving the previous records and sending this request, or -1
+        /// if there were none. A Quorate extension.
         worked_us: i32 [12 +] [tag 10003] [default -1] [ignorable] [varies 2];
-        /// The session that a pipelined Fetch belongs to; 0: none. Quorate's own as well. (Tags
-        /// 10001 and 10002 were those of sessions that said less.)
+        /// The session ID of a pipelined Fetch, or 0 for none. A Quorate extension that replaces
+        /// the retired tags 10001 and 10002.
         pipeline_session: i64 [12 +] [tag 10004] [ignorable];
-        /// Responses that the replica has had in that session; 0: this Fetch opens it.
+        /// The number of Fetch responses that the replica has received in its current pipelined
+        /// session. A value of 0 starts a new session.
         session_answers: i64 [12 +] [tag 10005] [ignorable] [varies 3];
-        /// The replica's disk has no room for new records. Quorate's own as well.
+        /// Whether the replica's disk is too full for new records. A Quorate extension.
         is_disk_full: bool [12 +] [tag 10006] [ignorable];
-        /// The first record that the replica cannot read from its disk; -1: it found none.
+        /// The first offset that the replica cannot read from its disk, or -1 for none.
         damaged_from: Offset [12 +] [tag 10007] [default Offset(-1)] [ignorable];
-        /// With `damaged_from`: the end of these records (exclusive).
+        /// The exclusive end of the unreadable range that starts at `damaged_from`.
         damaged_end: Offset [12 +] [tag 10008] [default Offset(-1)] [ignorable];
-        /// The replica repairs its log: committed records as they stand in the log, from any voter.
-        /// It acknowledges nothing. Quorate's own as well.
+        /// Whether the sender is fetching committed records to repair its damaged log. Any voter
+        /// may serve such a Fetch, and it does not count as replication progress. A Quorate
+        /// extension.
         is_repair: bool [12 +] [tag 10009];
-        /// The replica serves no record that another one before this offset replaces; -1: it does
-        /// not say. Quorate's own as well.
+        /// The offset up to which the replica has compacted its log, or -1 if not reported. A
+        /// Quorate extension.
+        ///
+        /// The replica no longer serves a record if a newer one with the same key exists before
+        /// this offset.
         compacted_end: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
-        /// With `compacted_end`: the replica's time of day, in ms since 1970.
+        /// The replica's Unix time in milliseconds, sent with `compacted_end`.
         wall_ms: i64 [12 +] [tag 10061] [ignorable] [varies 4];
-        /// The consumer needs all tombstones from this offset on, or OFFSET_OUT_OF_RANGE; -1: it
-        /// does not say. Quorate's own as well.
+        /// The offset from which the consumer needs every tombstone, or -1. The Fetch fails with
+        /// OFFSET_OUT_OF_RANGE if they are not available. A Quorate extension.
         tombstones_from: Offset [12 +] [tag 10062] [default Offset(-1)];
-        /// The consumer needs only some keys. Quorate's own as well.
+        /// A filter for the keys that the consumer needs. A Quorate extension.
         #[doc(hidden)]
         key_filter: KeyFilter [12 +] [tag 10063] [ignorable];
     }
 
-    /// Lets a node leave records out, and say in `next_offset` how far it has read. A node may
-    /// send other records too, and one that does not know filters sends all.
+    /// A hint that lets the server skip records whose keys the consumer does not need.
+    ///
+    /// The response's `next_offset` says how far the server has scanned. The server may still
+    /// return records that do not match, and older servers ignore the filter.
     #[doc(hidden)]
     pub struct KeyFilter {
-        /// The consumer needs the records whose keys begin with this. Null: there is no filter.
+        /// The key prefix to match, or `None` for no filtering.
         prefix: Option<Bytes> [12 +] [nullable 12];
-        /// The node responds when it has read up to this offset, even without a record.
+        /// The offset that the consumer wants to reach. Once the server has scanned this far, it
+        /// responds even if no record has matched the key filter.
         wanted_end: Offset [12 +] [default Offset(i64::MAX)];
-        /// Before `wanted_end`, the consumer needs no value that a committed record replaces.
+        /// Whether values before `wanted_end` may be skipped if a committed record supersedes them.
         skips_replaced: bool [12 +];
     }
 
-    /// A topic to take out of the session.
+    /// A topic whose partitions are removed from the fetch session.
     pub struct ForgottenTopic {
-        /// Its name, before v13.
+        /// The topic name, used before version 13.
         topic: String [7 - 12] [ignorable];
-        /// Its id, from v13 on.
+        /// The topic ID, used from version 13.
         topic_id: Uuid [13 +] [ignorable];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<i32> [7 +];
     }
 
-    /// Response to a Fetch.
+    /// The response to a Fetch request.
     pub struct FetchResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// NONE, 42 or 104.
+        /// The error code, such as `NONE`, `INVALID_REQUEST` or `INCONSISTENT_CLUSTER_ID`.
         error_code: ErrorCode [7 +] [ignorable];
-        /// Session of incremental fetches; 0 for none.
+        /// The ID of the incremental fetch session, or 0 for none.
         session_id: i32 [7 +];
-        /// As in the request.
+        /// The result for each topic.
         responses: Vec<FetchTopicResponse> [0 +];
         /// Endpoints of the leaders named in the response.
         node_endpoints: Vec<BrokerEndpoint> [16 +] [tag 0] [ignorable];
-        /// To Quorate's replicas: the time for which the leader held the request, in us; else -1.
+        /// The microseconds for which the leader held the request. Sent only to Quorate replicas,
+        /// otherwise -1.
         held_us: i32 [12 +] [tag 10000] [default -1] [ignorable] [varies 2];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [12 +] [tag 10020] [ignorable];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in a Fetch response.
     pub struct FetchTopicResponse {
-        /// Its name, before v13.
+        /// The topic name, used before version 13.
         topic: String [0 - 12] [ignorable];
-        /// Its id, from v13 on.
+        /// The topic ID, used from version 13.
         topic_id: Uuid [13 +] [ignorable];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<FetchPartitionResponse> [0 +];
     }
 
-    /// A partition of the response.
+    /// The result for one partition in a Fetch response.
     pub struct FetchPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// NONE, 1, 3, 6, 8, 74, 75, 78 or 100.
+        /// The error code, such as `NONE`, `OFFSET_OUT_OF_RANGE`, `UNKNOWN_TOPIC_OR_PARTITION`,
+        /// `NOT_LEADER_OR_FOLLOWER`, `BROKER_NOT_AVAILABLE`, `FENCED_LEADER_EPOCH`,
+        /// `UNKNOWN_LEADER_EPOCH`, `OFFSET_NOT_AVAILABLE` or `UNKNOWN_TOPIC_ID`.
         error_code: ErrorCode [0 +];
         /// First offset that is not committed; -1 if unknown.
         high_watermark: Offset [0 +] [varies 0];
-        /// As the high watermark, since there are no transactions; -1 to replicas.
+        /// The last stable offset, which equals the high watermark because there are no
+        /// transactions. Replicas get -1.
         last_stable_offset: Offset [4 +] [default Offset(-1)] [ignorable];
         /// First offset of the log.
         log_start_offset: Offset [5 +] [default Offset(-1)] [ignorable];
-        /// Where the replica's log diverges; the response cannot be given without it.
+        /// The point at which the replica's log diverges from the leader's. A response that sets
+        /// this field needs Fetch version 12 or later.
         diverging_epoch: EpochEndOffset [12 +] [tag 0];
-        /// The leader, for whoever asked the wrong node. Dropped for versions that lack it.
+        /// The current leader as known to the responding node.
         current_leader: LeaderIdAndEpoch [12 +] [tag 1] [ignorable];
-        /// The snapshot that a replica must have first; the response cannot be given without it.
+        /// The snapshot that the replica must fetch before continuing. A response that sets this
+        /// field needs Fetch version 12 or later.
         snapshot_id: SnapshotId [12 +] [tag 2];
-        /// To those that asked: the leader's log end offset, committed or not; -1: nobody asked.
+        /// The leader's log end offset if the request set `wants_lag`, otherwise -1.
         leader_end: Offset [12 +] [tag 10000] [default Offset(-1)] [ignorable];
-        /// With `leader_end`: how long ago the observer had everything, in ms; -1: never.
+        /// The milliseconds since the observer was last caught up, or -1 for never. Sent with
+        /// `leader_end`.
         caught_up_ms_ago: i64 [12 +] [tag 10001] [default -1] [ignorable];
-        /// Where the session of a pipelined Fetch goes on, exclusive end of what is sent, or where
-        /// a Fetch with a key filter goes on; -1: it does not say.
+        /// The offset at which a pipelined or key-filtered Fetch continues, or -1 if not reported.
         next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable] [varies 1];
-        /// To Quorate's replicas: the leader keeps no record before it; -1: it does not say.
+        /// The earliest offset that the leader retains. Sent only to Quorate replicas, otherwise
+        /// -1.
         earliest: Offset [12 +] [tag 10060] [default Offset(-1)] [ignorable];
-        /// With `earliest`: the least `compacted_end` of all voters.
+        /// The offset up to which every voter has compacted its log. Valid only if `earliest` is
+        /// set.
         compacted_end: Offset [12 +] [tag 10061] [ignorable];
-        /// With `earliest`: tombstones before it have expired.
+        /// The offset before which tombstones have expired. Sent with `earliest`.
         tombstones_end: Offset [12 +] [tag 10062] [ignorable];
-        /// Null or empty: there are no transactions.
+        /// The aborted transactions. Quorate has no transactions, so it returns none.
         aborted_transactions: Option<Vec<AbortedTransaction>> [4 +] [nullable 4] [ignorable];
-        /// -1: fetch from the leader.
+        /// The replica from which the consumer should fetch next, or -1 for the leader.
         preferred_read_replica: NodeId [11 +] [default -1] [ignorable];
-        /// Whole batches, in parts that follow each other.
+        /// The record batches, split across consecutive buffers.
         records: Vec<Bytes> [0 +] [nullable 0] [varies records];
     }
 
-    /// The leader's largest epoch that is not above the replica's, and where it ends.
+    /// The point at which a replica's log diverges from the leader's, as an epoch and its end
+    /// offset.
+    ///
+    /// The epoch is the latest one in the leader's log that does not exceed the replica's last
+    /// fetched epoch.
     pub struct EpochEndOffset {
-        /// That epoch; -1: no divergence.
+        /// The epoch to which the replica must truncate, or -1 if the logs do not diverge.
         epoch: Epoch [12 +] [default Epoch(-1)];
-        /// Its end at the leader, exclusive.
+        /// The exclusive end offset of the epoch in the leader's log.
         end_offset: Offset [12 +] [default Offset(-1)];
     }
 
-    /// Names a snapshot.
+    /// The end offset and epoch that identify a snapshot.
     pub struct SnapshotId {
-        /// Its end, exclusive; -1: no snapshot is meant.
+        /// The snapshot's exclusive end offset, or -1 for no snapshot.
         end_offset: Offset [0 +] [default Offset(-1)];
-        /// Epoch of its last record.
+        /// The epoch of the snapshot's last record.
         epoch: Epoch [0 +] [default Epoch(-1)];
     }
 
-    /// A transaction whose records a reader must pass over.
+    /// An aborted transaction, whose records consumers must skip.
     pub struct AbortedTransaction {
-        /// Its producer.
+        /// The producer ID of the transaction.
         producer_id: i64 [4 +];
-        /// Its first offset.
+        /// The first offset of the transaction.
         first_offset: Offset [4 +];
     }
 }
 
 impl FetchRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> FetchResponse {
         let refused = |partition_index| FetchPartitionResponse {
             partition_index,

@@ -7,87 +7,91 @@ use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 message! {
-    /// Asks for a piece of a snapshot.
+    /// A request for a chunk of a snapshot.
     pub struct FetchSnapshotRequest {
-        /// The sender's cluster; replicas always say it.
+        /// The sender's cluster ID, which replicas send once they know it.
         cluster_id: Option<String> [0 +] [nullable 0] [tag 0];
-        /// The replica that loads it; -1 for an observer without an id.
+        /// The node ID of the fetching replica, or -1 for an observer without an ID.
         replica_id: NodeId [0 +] [default -1];
-        /// Bound for the bytes of the response.
+        /// The maximum number of snapshot bytes to return.
         max_bytes: i32 [0 +] [default i32::MAX];
-        /// Exactly one.
+        /// The topics. A valid request has exactly one.
         topics: Vec<FetchSnapshotTopic> [0 +];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
-    /// The topic of the quorum's log.
+    /// The topic entry in a FetchSnapshot request.
     pub struct FetchSnapshotTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Exactly one.
+        /// The partitions. A valid request has exactly one.
         partitions: Vec<FetchSnapshotPartition> [0 +];
     }
 
-    /// Which piece.
+    /// The snapshot and byte position to fetch.
     pub struct FetchSnapshotPartition {
-        /// 0.
+        /// The partition index, which is always 0.
         partition: i32 [0 +];
         /// The sender's epoch.
         current_leader_epoch: Epoch [0 +];
-        /// The snapshot.
+        /// The snapshot to fetch.
         snapshot_id: SnapshotId [0 +];
-        /// First byte wanted.
+        /// The byte position in the snapshot at which to start.
         position: i64 [0 +];
-        /// The replica's data directory.
+        /// The replica's directory ID.
         replica_directory_id: DirectoryId [1 +] [tag 0] [ignorable];
     }
 
-    /// Response to a FetchSnapshot.
+    /// The response to a FetchSnapshot request.
     pub struct FetchSnapshotResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +] [ignorable];
-        /// NONE, 42 or 104.
+        /// The error code, such as `NONE`, `INVALID_REQUEST` or `INCONSISTENT_CLUSTER_ID`.
         error_code: ErrorCode [0 +];
-        /// As in the request.
+        /// The result for each topic.
         topics: Vec<FetchSnapshotTopicResponse> [0 +];
         /// The leader's endpoint, if it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
-    /// The topic of the quorum's log.
+    /// The topic entry in a FetchSnapshot response.
     pub struct FetchSnapshotTopicResponse {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<FetchSnapshotPartitionResponse> [0 +];
     }
 
-    /// The piece.
+    /// A chunk of a snapshot, or an error.
     pub struct FetchSnapshotPartitionResponse {
-        /// 0.
+        /// The partition index, which is always 0.
         index: i32 [0 +];
-        /// NONE, 3, 6, 74, 75, 98 or 99.
+        /// The error code, such as `NONE`, `UNKNOWN_TOPIC_OR_PARTITION`, `NOT_LEADER_OR_FOLLOWER`,
+        /// `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `SNAPSHOT_NOT_FOUND` or
+        /// `POSITION_OUT_OF_RANGE`.
         error_code: ErrorCode [0 +];
-        /// As in the request.
+        /// The snapshot to which the chunk belongs.
         snapshot_id: SnapshotId [0 +];
-        /// The leader.
+        /// The current leader as known to the responding node.
         current_leader: SnapshotLeader [0 +] [tag 0];
-        /// Bytes of the whole snapshot.
+        /// The total size of the snapshot in bytes.
         size: i64 [0 +];
-        /// First byte of the piece.
+        /// The byte position of the chunk in the snapshot.
         position: i64 [0 +];
-        /// The piece, which may begin and end within a batch.
+        /// The snapshot bytes, which need not be aligned to batch boundaries.
         unaligned_records: Vec<Bytes> [0 +];
     }
 
-    /// The leader, as FetchSnapshot names it: what is left out is 0.
+    /// The current leader in a FetchSnapshot response. Its fields default to 0 rather than -1.
     pub struct SnapshotLeader {
-        /// Its id; -1 if it is not known.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +];
-        /// Its epoch.
+        /// The leader's epoch.
         leader_epoch: Epoch [0 +];
     }
 }

@@ -6,39 +6,47 @@ use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode, Offset};
 
 message! {
-    /// With its defaults, it begins a backup. A majority confirms the leader first.
+    /// A request for part of a state machine's snapshot or log, used to take a backup.
+    ///
+    /// A request with default field values starts the backup. The leader answers it after a
+    /// majority has confirmed its leadership.
     pub struct FetchStateRequest {
-        /// The first offset to read from the log, or the end of the snapshot to read.
+        /// The first offset to read from the log. When reading a snapshot instead, this is the end
+        /// offset that identifies the snapshot.
         offset: Offset [0 +] [default Offset(-1)];
-        /// The first byte to read from that snapshot; -1 for the log.
+        /// The byte position to read in the snapshot, or -1 to read the log.
         position: i64 [0 +] [default -1];
-        /// The epoch in which the backup began. The file of another leader has other bytes.
+        /// The leader epoch in which the backup began. Another leader's snapshot file would differ.
         epoch: Epoch [0 +];
     }
 
-    /// The bytes that were asked for. Only the first response has the other fields.
+    /// A chunk of a state machine backup. The offsets and sizes are set only in the first response.
     pub struct FetchStateResponse {
-        /// NONE, or why the leader has not done all of it.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// In the first response, the derived state that a backup keeps.
+        /// The requested bytes of the snapshot or log.
+        ///
+        /// The first response of a backup instead carries the metadata that the leader has derived
+        /// from its log, to be stored in the backup.
         bytes: Option<Bytes> [0 +] [nullable 0];
         /// The epoch of the leader.
         epoch: Epoch [0 +];
         /// The high watermark.
         committed: Offset [0 +];
-        /// The size of the snapshot and the log after it.
+        /// The combined size in bytes of the latest snapshot and the log records that follow it.
         total_bytes: i64 [0 +];
-        /// The end of the newest snapshot, or 0.
+        /// The end offset of the latest snapshot, or 0 if there is none.
         snapshot_end: Offset [0 +];
-        /// Its size.
+        /// The size of the latest snapshot in bytes.
         snapshot_bytes: i64 [0 +];
-        /// Its first offset for consumers.
+        /// The snapshot's first offset that consumers can read.
         readable_from: Offset [0 +];
-        /// The end of the state in it; -1 if it has none.
+        /// The offset up to which the state machine had applied the log when its state was saved in
+        /// the snapshot. It is -1 if the snapshot contains no such state.
         state_end: Offset [0 +] [default Offset(-1)];
-        /// The version that has saved that state.
+        /// The state machine version that saved the snapshot's state.
         state_version: u16 [0 +];
     }
 }

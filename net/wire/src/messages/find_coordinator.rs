@@ -1,4 +1,4 @@
-//! FindCoordinator (api key 10): a client asks which node looks after its group or transactions.
+//! FindCoordinator (api key 10): locates the coordinator of a consumer group or transaction.
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
@@ -11,55 +11,55 @@ pub const KEY_TYPE_GROUP: i8 = 0;
 pub const KEY_TYPE_TRANSACTION: i8 = 1;
 
 message! {
-    /// Asks for coordinators.
+    /// A request to locate group or transaction coordinators.
     pub struct FindCoordinatorRequest {
         /// A group id or a transactional id.
         key: String [0 - 3];
-        /// [`KEY_TYPE_GROUP`], [`KEY_TYPE_TRANSACTION`], or 2 for share groups.
+        /// The key type: [`KEY_TYPE_GROUP`], [`KEY_TYPE_TRANSACTION`], or 2 for share groups.
         key_type: i8 [1 +];
-        /// Several keys of one type.
+        /// The group or transactional IDs to look up, from version 4.
         coordinator_keys: Vec<String> [4 +];
     }
 
-    /// Names the coordinators.
+    /// The response to a FindCoordinator request.
     pub struct FindCoordinatorResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// NONE, or the reason for no coordinator.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 - 3];
-        /// The error in words.
+        /// A human-readable description of the error.
         error_message: Option<String> [1 - 3] [nullable 1] [default Some(String::new())]
             [ignorable];
-        /// The coordinator.
+        /// The node ID of the coordinator.
         node_id: NodeId [0 - 3];
-        /// Its host.
+        /// The coordinator's host.
         host: String [0 - 3];
-        /// Its port.
+        /// The coordinator's port.
         port: i32 [0 - 3];
-        /// One for each of several keys.
+        /// The coordinator of each requested key.
         coordinators: Vec<Coordinator> [4 +];
     }
 
     /// The coordinator of one key.
     pub struct Coordinator {
-        /// As in the request.
+        /// The group or transactional ID from the request.
         key: String [4 +];
-        /// The coordinator.
+        /// The node ID of the coordinator.
         node_id: NodeId [4 +];
-        /// Its host.
+        /// The coordinator's host.
         host: String [4 +];
-        /// Its port.
+        /// The coordinator's port.
         port: i32 [4 +];
-        /// NONE, or the reason for no coordinator.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [4 +];
-        /// The error in words.
+        /// A human-readable description of the error.
         error_message: Option<String> [4 +] [nullable 4] [default Some(String::new())]
             [ignorable];
     }
 }
 
 impl FindCoordinatorRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> FindCoordinatorResponse {
         // These versions ask for one key, and have the error at the top.
         if refusal.version < 4 {

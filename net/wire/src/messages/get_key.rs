@@ -5,27 +5,28 @@ use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode, Offset};
 
 message! {
-    /// Asks the leader for a key. A majority confirms the leader first.
+    /// A request for the latest value of a key, served after a majority has confirmed the leader.
     pub struct GetKeyRequest {
         /// The topic of the log.
         topic: String [0 +];
-        /// Null asks only for the offsets of the log.
+        /// The key to read, or `None` to get only the log's offsets.
         key: Option<Bytes> [0 +] [nullable 0];
     }
 
-    /// The record, and the offsets that a list or a watch needs.
+    /// A key's latest record, with the log offsets needed to start a list or watch.
     pub struct GetKeyResponse {
-        /// NONE, also for an absent key.
+        /// The error code. An absent key is not an error.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
         /// The offset of the record; -1 if the key is absent.
         offset: Offset [0 +] [default Offset(-1)];
-        /// Its value.
+        /// The value of the record.
         value: Option<Bytes> [0 +] [nullable 0];
-        /// `value` is the whole batch that has the record, because that is compressed.
+        /// Whether `value` holds the whole batch containing the record, because that batch is
+        /// compressed.
         is_batch: bool [0 +];
-        /// The key had this state after all records before this offset. They are committed.
+        /// The exclusive end offset of the committed records that the result reflects.
         end: Offset [0 +];
         /// The epoch of the leader.
         leader_epoch: Epoch [0 +];
@@ -33,9 +34,11 @@ message! {
         earliest: Offset [0 +];
         /// The latest offset for consumers.
         latest: Offset [0 +];
-        /// Consumers miss only records that another one before this offset replaces.
+        /// The end offset of the compacted part of the log. Compaction has removed a record only if
+        /// a newer one with the same key exists before this offset.
         snapshot_end: Offset [0 +];
-        /// A consumer that starts now needs no tombstone before this offset.
+        /// The offset from which a consumer that starts now must see every tombstone. Earlier
+        /// tombstones do not matter, because the values that they deleted are no longer served.
         tombstones_from: Offset [0 +];
     }
 }

@@ -4,23 +4,23 @@ use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a Heartbeat request.
     pub struct HeartbeatRequest {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
         /// The group's generation.
         generation_id: i32 [0 +];
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// The member's fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [3 +] [nullable 3];
     }
 
-    /// The response.
+    /// The response to a Heartbeat request.
     pub struct HeartbeatResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
     }
 }

@@ -5,63 +5,64 @@ use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
 use quorate_raft::ErrorCode;
 
-/// [`AlteredConfig::config_operation`]: the key gets its default again.
+/// The [`AlteredConfig::config_operation`] that resets a key to its default.
 pub const DELETE: i8 = 1;
 
 message! {
-    /// Asks for other values of configuration keys.
+    /// A request to change individual configuration entries.
     pub struct IncrementalAlterConfigsRequest {
-        /// What is configured.
+        /// The topics, nodes or other resources to which the request applies.
         resources: Vec<AlteredResource> [0 +];
-        /// Whether to check the request only.
+        /// Whether to validate the request without applying it.
         validate_only: bool [0 +];
-        /// The client, if a node passes its request on.
+        /// The original client, if a node is forwarding this request. A Quorate extension.
         sender: Vec<super::common::RequestSender> [1 +] [tag 10000] [ignorable];
     }
 
-    /// A topic, a node or another resource.
+    /// A topic, node or other resource in an IncrementalAlterConfigs request.
     pub struct AlteredResource {
-        /// Its kind: 2 is a topic, 4 a node.
+        /// The resource type: 2 for a topic, 4 for a node.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
-        /// The keys.
+        /// The configuration entries.
         configs: Vec<AlteredConfig> [0 +];
     }
 
-    /// A key and its change.
+    /// A change to one configuration entry.
     pub struct AlteredConfig {
-        /// Name of the key.
+        /// The configuration key.
         name: String [0 +];
-        /// 0 sets the value, [`DELETE`] deletes it; 2 and 3 change a list.
+        /// The operation: 0 to set, [`DELETE`] to reset, 2 to append to a list, 3 to remove from a
+        /// list.
         config_operation: i8 [0 +];
         /// The value; null when it is deleted.
         value: Option<String> [0 +] [nullable 0];
     }
 
-    /// Response to an IncrementalAlterConfigs.
+    /// The response to an IncrementalAlterConfigs request.
     pub struct IncrementalAlterConfigsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// As in the request.
+        /// The result for each resource in the request.
         responses: Vec<AlteredResourceResponse> [0 +];
     }
 
     /// The result of one resource.
     pub struct AlteredResourceResponse {
-        /// NONE, or why nothing has changed.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// Its kind.
+        /// The resource type: 2 for a topic, 4 for a node.
         resource_type: i8 [0 +];
-        /// Its name.
+        /// The resource name.
         resource_name: String [0 +];
     }
 }
 
 impl IncrementalAlterConfigsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> IncrementalAlterConfigsResponse {
         let refused = self
             .resources

@@ -1,4 +1,4 @@
-//! InitProducerId (api key 22): a producer asks for the id under which its batches are told apart.
+//! InitProducerId (api key 22): allocates the ID with which a producer's batches are deduplicated.
 
 use crate::codec::message::message;
 use quorate_raft::ErrorCode;
@@ -6,33 +6,33 @@ use quorate_raft::ErrorCode;
 message! {
     /// Asks for a producer id.
     pub struct InitProducerIdRequest {
-        /// Of a transactional producer; null for one that is only idempotent.
+        /// The transactional ID, or `None` for a producer that is only idempotent.
         transactional_id: Option<String> [0 +] [nullable 0];
-        /// After which a transaction is aborted, in ms; without meaning otherwise.
+        /// The transaction timeout in milliseconds. Ignored without a transactional ID.
         transaction_timeout_ms: i32 [0 +];
-        /// The id that the producer has and wants a newer epoch for; -1 if it has none.
+        /// The existing producer ID whose epoch should be bumped, or -1.
         producer_id: i64 [3 +] [default -1];
-        /// The epoch that it has; -1 if it has none.
+        /// The producer's current epoch, or -1.
         producer_epoch: i16 [3 +] [default -1];
-        /// Whether its transactions are prepared and decided from outside (KIP-939).
+        /// Whether the producer uses externally coordinated two-phase commit (KIP-939).
         enable_2pc: bool [6 +];
-        /// Whether a transaction that is prepared goes on.
+        /// Whether to keep a prepared transaction instead of aborting it.
         keep_prepared_txn: bool [6 +];
     }
 
-    /// Response to an InitProducerId.
+    /// The response to an InitProducerId request.
     pub struct InitProducerIdResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +] [ignorable];
-        /// NONE, or why there is no id.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The id; -1 with an error.
+        /// The assigned producer ID, or -1 on an error.
         producer_id: i64 [0 +] [default -1];
-        /// Its epoch.
+        /// The assigned producer epoch.
         producer_epoch: i16 [0 +];
-        /// Id under which a prepared transaction goes on; -1 for none.
+        /// The producer ID of the ongoing prepared transaction, or -1.
         ongoing_txn_producer_id: i64 [6 +] [default -1];
-        /// Its epoch; -1 for none.
+        /// The producer epoch of the ongoing prepared transaction, or -1.
         ongoing_txn_producer_epoch: i16 [6 +] [default -1];
     }
 }
@@ -43,7 +43,7 @@ mod tests {
     use crate::codec::message::{decode_message, encode_message};
     use crate::{Reader, Writer};
 
-    /// The oracle of the other tests knows the request to version 5 only.
+    /// Covers version 6 by hand, because the reference codec only supports up to version 5.
     #[test]
     fn version_6_has_its_fields_where_kafkas_schema_has_them() {
         let request = InitProducerIdRequest {

@@ -5,67 +5,69 @@ use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Asks to become a member.
+    /// A request to join a consumer group.
     pub struct JoinGroupRequest {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
-        /// A member that is silent for this long is removed, in ms.
+        /// The time in milliseconds without a heartbeat after which the member is removed.
         session_timeout_ms: i32 [0 +];
-        /// How long members have to join again, in ms; -1 for the session timeout.
+        /// The time in milliseconds that members have to rejoin during a rebalance, or -1 to use
+        /// the session timeout.
         rebalance_timeout_ms: i32 [1 +] [default -1] [ignorable];
-        /// The member; empty for a new one.
+        /// The member ID, or empty for a new member.
         member_id: String [0 +];
-        /// The member's fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [5 +] [nullable 5];
-        /// `consumer`, or `connect`.
+        /// The group's protocol type, such as `consumer` or `connect`.
         protocol_type: String [0 +];
-        /// Ways to assign partitions that the member knows.
+        /// The partition assignment strategies that the member supports.
         protocols: Vec<JoinGroupProtocol> [0 +];
-        /// The reason in words.
+        /// A human-readable reason for joining.
         reason: Option<String> [8 +] [nullable 8] [ignorable];
-        /// The `client.id` of the header. No version has this field: the listener fills it in.
+        /// The `client.id` from the request header. The listener fills it in, and it is never
+        /// encoded.
         client_id: String [32767] [ignorable];
-        /// The address of the client, likewise.
+        /// The client's address. The listener fills it in, and it is never encoded.
         client_host: String [32767] [ignorable];
     }
 
-    /// A way to assign partitions.
+    /// A partition assignment strategy that a member supports.
     pub struct JoinGroupProtocol {
-        /// Its name.
+        /// The name of the assignment strategy.
         name: String [0 +];
-        /// The member's subscription.
+        /// The member's serialized subscription.
         metadata: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 
-    /// Response to a JoinGroup.
+    /// The response to a JoinGroup request.
     pub struct JoinGroupResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [2 +] [ignorable];
-        /// NONE, or the reason why the client is no member.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
         /// The group's generation; -1 with an error.
         generation_id: i32 [0 +] [default -1];
-        /// As in the requests of the members.
+        /// The group's protocol type, such as `consumer` or `connect`.
         protocol_type: Option<String> [7 +] [nullable 7] [ignorable];
-        /// The way to assign partitions that all members know.
+        /// The name of the group's partition assignment strategy.
         protocol_name: Option<String> [0 +] [nullable 7] [default Some(String::new())];
         /// The member that assigns partitions.
         leader: String [0 +];
-        /// Whether the leader leaves the assignment as it is.
+        /// Whether the group leader should skip computing a new assignment.
         skip_assignment: bool [9 +];
-        /// The member that asked.
+        /// The member ID assigned to the client.
         member_id: String [0 +];
-        /// All members, for the leader.
+        /// All members of the group, sent only to the group leader.
         members: Vec<JoinGroupMember> [0 +];
     }
 
     /// A member of the group.
     pub struct JoinGroupMember {
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// Its fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [5 +] [nullable 5] [ignorable];
-        /// Its subscription.
+        /// The member's serialized subscription.
         metadata: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 }

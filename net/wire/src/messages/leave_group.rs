@@ -4,43 +4,43 @@ use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a LeaveGroup request.
     pub struct LeaveGroupRequest {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 - 2];
-        /// Several members.
+        /// The members that are leaving, from version 3.
         members: Vec<LeavingMember> [3 +];
     }
 
     /// A member that leaves.
     pub struct LeavingMember {
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// The member's fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [0 +] [nullable 0];
-        /// The reason in words.
+        /// A human-readable reason for leaving.
         reason: Option<String> [5 +] [nullable 0] [ignorable];
     }
 
-    /// The response.
+    /// The response to a LeaveGroup request.
     pub struct LeaveGroupResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// One for each member of the request.
+        /// The result for each leaving member.
         members: Vec<LeftMember> [3 +];
     }
 
     /// The result for one member.
     pub struct LeftMember {
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// The member's fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [0 +] [nullable 0];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
     }
 }

@@ -4,33 +4,34 @@ use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a ListGroups request.
     pub struct ListGroupsRequest {
-        /// Only groups in these states; empty for all.
+        /// The group states to list, or empty for all.
         states_filter: Vec<String> [4 +];
-        /// Only groups of these types; empty for all.
+        /// The group types to list, or empty for all.
         types_filter: Vec<String> [5 +];
     }
 
-    /// The response.
+    /// The response to a ListGroups request.
     pub struct ListGroupsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The groups.
+        /// The matching consumer groups.
         groups: Vec<ListedGroup> [0 +];
     }
 
-    /// One group.
+    /// A consumer group in a ListGroups response.
     pub struct ListedGroup {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
-        /// `consumer`, or `connect`.
+        /// The group's protocol type, such as `consumer` or `connect`.
         protocol_type: String [0 +];
-        /// `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Stable` or `Dead`.
+        /// The group state: `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Stable` or
+        /// `Dead`.
         group_state: String [4 +] [ignorable];
-        /// Always `classic` from Quorate.
+        /// The group type, which is always `classic` in Quorate.
         group_type: String [5 +] [ignorable];
     }
 }

@@ -16,73 +16,75 @@ pub const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
 pub const LATEST_TIERED_TIMESTAMP: i64 = -5;
 /// `timestamp` that asks for the first offset that waits for remote storage.
 pub const EARLIEST_PENDING_UPLOAD_TIMESTAMP: i64 = -6;
-/// Quorate's own `timestamp`. It asks where the segments begin; the snapshot has earlier records.
+/// A Quorate-specific `timestamp` that requests the first offset stored in segments rather than in
+/// the snapshot.
 pub const FIRST_SEGMENT_TIMESTAMP: i64 = -10_000;
 
 message! {
-    /// Asks for offsets.
+    /// A request to look up offsets by timestamp.
     pub struct ListOffsetsRequest {
-        /// -1 for a consumer.
+        /// The node ID of the requesting replica, or -1 for a consumer.
         replica_id: NodeId [0 +];
-        /// 0: read uncommitted, 1: read committed transactions.
+        /// The isolation level: 0 for read uncommitted, 1 for read committed.
         isolation_level: i8 [2 +];
-        /// Where.
+        /// The topics to which the request applies.
         topics: Vec<ListOffsetsTopic> [0 +];
-        /// How long the response may take, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [10 +] [ignorable];
     }
 
-    /// A topic of the question.
+    /// A topic entry in a ListOffsets request.
     pub struct ListOffsetsTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<ListOffsetsPartition> [0 +];
     }
 
-    /// A partition of the question.
+    /// A partition entry in a ListOffsets request.
     pub struct ListOffsetsPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// The sender's epoch; -1 if it does not say.
+        /// The leader epoch known to the sender, or -1 if not provided.
         current_leader_epoch: Epoch [4 +] [default Epoch(-1)] [ignorable];
-        /// In ms since 1970, or one of the negative numbers with a meaning.
+        /// The Unix time in milliseconds to look up, or a sentinel such as [`LATEST_TIMESTAMP`].
         timestamp: i64 [0 +];
     }
 
-    /// Response to a ListOffsets.
+    /// The response to a ListOffsets request.
     pub struct ListOffsetsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [2 +] [ignorable];
-        /// As in the request.
+        /// The result for each topic.
         topics: Vec<ListOffsetsTopicResponse> [0 +];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in a ListOffsets response.
     pub struct ListOffsetsTopicResponse {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<ListOffsetsPartitionResponse> [0 +];
     }
 
-    /// A partition of the response.
+    /// The result for one partition in a ListOffsets response.
     pub struct ListOffsetsPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// NONE, 3, 6, 74, 75 or 78.
+        /// The error code, such as `NONE`, `UNKNOWN_TOPIC_OR_PARTITION`, `NOT_LEADER_OR_FOLLOWER`,
+        /// `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH` or `OFFSET_NOT_AVAILABLE`.
         error_code: ErrorCode [0 +];
-        /// Timestamp of the record found; -1 for the first and the next offset.
+        /// The timestamp of the record found, or -1 for earliest and latest lookups.
         timestamp: i64 [1 +] [default -1];
         /// The offset; -1 if there is none.
         offset: Offset [1 +] [default Offset(-1)];
-        /// Epoch at that offset; -1 if unknown. Dropped for versions that lack it.
+        /// The leader epoch at the returned offset, or -1 if unknown.
         leader_epoch: Epoch [4 +] [default Epoch(-1)] [ignorable];
     }
 }
 
 impl ListOffsetsRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> ListOffsetsResponse {
         let refused = |partition_index| ListOffsetsPartitionResponse {
             partition_index,

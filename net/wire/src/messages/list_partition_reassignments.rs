@@ -5,29 +5,29 @@ use crate::codec::message::message;
 use quorate_raft::{ErrorCode, NodeId};
 
 message! {
-    /// Asks for the reassignments that run.
+    /// A request to list the reassignments in progress.
     pub struct ListPartitionReassignmentsRequest {
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +] [default 60_000];
-        /// The topics; null for all.
+        /// The topics to describe, or `None` for all.
         topics: Option<Vec<ListedTopic>> [0 +] [nullable 0];
     }
 
-    /// A topic of the request.
+    /// A topic entry in a ListPartitionReassignments request.
     pub struct ListedTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The requested partition indexes.
         partition_indexes: Vec<i32> [0 +];
     }
 
-    /// Response to a ListPartitionReassignments.
+    /// The response to a ListPartitionReassignments request.
     pub struct ListPartitionReassignmentsResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or why there is no list.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
         /// Topics with a reassignment.
         topics: Vec<MovingTopic> [0 +];
@@ -35,23 +35,24 @@ message! {
 
     /// A topic with a reassignment.
     pub struct MovingTopic {
-        /// Its name.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions that move.
+        /// The partitions being reassigned.
         partitions: Vec<MovingPartition> [0 +];
     }
 
     /// A partition with a reassignment.
     pub struct MovingPartition {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// Its replicas now.
+        /// The partition's current replicas.
         replicas: Vec<NodeId> [0 +];
-        /// Those to be added.
+        /// The replicas being added.
         adding_replicas: Vec<NodeId> [0 +];
-        /// Those to be removed.
+        /// The replicas being removed.
         removing_replicas: Vec<NodeId> [0 +];
-        /// The targets that the reassignment waits for. Quorate's own.
+        /// The nodes that hold up the reassignment because they cannot become voters yet, with the
+        /// reasons. A Quorate extension.
         target_errors: Vec<TargetError> [0 +] [tag 10000] [ignorable];
     }
 }

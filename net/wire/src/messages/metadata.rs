@@ -4,91 +4,93 @@ use crate::Uuid;
 use crate::codec::message::message;
 use quorate_raft::{Epoch, ErrorCode, NodeId};
 
-/// "Authorized operations" when they were not asked for.
+/// The value of an authorized-operations field that was not requested.
 pub const OPERATIONS_UNKNOWN: i32 = i32::MIN;
 
 message! {
     /// Asks for brokers and topics.
     pub struct MetadataRequest {
-        /// Which topics. Null (v0: empty) asks for all, empty (from v1 on) for none.
+        /// The topics to describe. `None` means all. An empty list means all in version 0 and none
+        /// in later versions.
         topics: Option<Vec<MetadataTopicRequest>> [0 +] [nullable 1] [default Some(Vec::new())];
         /// Whether an unknown topic may be created; Quorate creates none.
         allow_auto_topic_creation: bool [4 +] [default true];
-        /// Whether to say what the client may do to the cluster.
+        /// Whether the response should list the operations that the client may perform.
         include_cluster_authorized_operations: bool [8 - 10];
-        /// Whether to say what the client may do to the topics.
+        /// Whether the response should list the operations that the client may perform.
         include_topic_authorized_operations: bool [8 +];
     }
 
     /// A topic that is asked for, by name or by id.
     pub struct MetadataTopicRequest {
-        /// Its id; zero if it goes by name.
+        /// The topic ID, or zero for a lookup by name.
         topic_id: Uuid [10 +] [ignorable];
-        /// Its name; null if it goes by id.
+        /// The topic name, or `None` for a lookup by ID.
         name: Option<String> [0 +] [nullable 10] [default Some(String::new())];
     }
 
-    /// Brokers and topics.
+    /// The response to a Metadata request.
     pub struct MetadataResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [3 +] [ignorable];
         /// All nodes that serve clients.
         brokers: Vec<MetadataBroker> [0 +];
-        /// Null if unknown.
+        /// The cluster ID, if known.
         cluster_id: Option<String> [2 +] [nullable 2] [ignorable];
-        /// -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         controller_id: NodeId [1 +] [default -1] [ignorable];
-        /// As asked.
+        /// The result for each topic.
         topics: Vec<MetadataTopic> [0 +];
-        /// Bit set, or [`OPERATIONS_UNKNOWN`].
+        /// A bit set of the operations that the client may perform, or `i32::MIN` if not reported.
         cluster_authorized_operations: i32 [8 - 10] [default OPERATIONS_UNKNOWN] [ignorable];
-        /// NONE, or 129: look for the cluster anew.
+        /// The top-level error code. `REBOOTSTRAP_REQUIRED` tells the client to rediscover the
+        /// cluster.
         error_code: ErrorCode [13 +] [ignorable];
     }
 
     /// A node that serves clients.
     pub struct MetadataBroker {
-        /// The node.
+        /// The node ID.
         node_id: NodeId [0 +];
         /// Host name or address.
         host: String [0 +];
         /// TCP port.
         port: i32 [0 +];
-        /// Never set by Quorate.
+        /// The node's rack. Quorate never sets it.
         rack: Option<String> [1 +] [nullable 1] [ignorable];
     }
 
-    /// A topic.
+    /// The metadata of one topic.
     pub struct MetadataTopic {
-        /// NONE, 3 or 100.
+        /// The error code, such as `NONE`, `UNKNOWN_TOPIC_OR_PARTITION` or `UNKNOWN_TOPIC_ID`.
         error_code: ErrorCode [0 +];
-        /// Its name; null if an unknown id was asked for.
+        /// The topic name, or `None` if an unknown ID was requested.
         name: Option<String> [0 +] [nullable 12] [default Some(String::new())];
-        /// Its id.
+        /// The topic ID.
         topic_id: Uuid [10 +] [ignorable];
-        /// Whether it belongs to Kafka itself.
+        /// Whether this is an internal Kafka topic.
         is_internal: bool [1 +] [ignorable];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<MetadataPartition> [0 +];
-        /// Bit set, or [`OPERATIONS_UNKNOWN`].
+        /// A bit set of the operations that the client may perform, or `i32::MIN` if not reported.
         topic_authorized_operations: i32 [8 +] [default OPERATIONS_UNKNOWN] [ignorable];
     }
 
-    /// A partition.
+    /// The leader and replicas of one partition.
     pub struct MetadataPartition {
-        /// NONE, or 5: no leader at the moment.
+        /// The error code, which is `LEADER_NOT_AVAILABLE` while there is no leader.
         error_code: ErrorCode [0 +];
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
-        /// Its leader; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +];
         /// The leader's epoch; -1 if unknown.
         leader_epoch: Epoch [7 +] [default Epoch(-1)] [ignorable];
-        /// Nodes that have a replica.
+        /// The nodes that host a replica of the partition.
         replica_nodes: Vec<NodeId> [0 +];
-        /// Those that keep up.
+        /// The in-sync replicas.
         isr_nodes: Vec<NodeId> [0 +];
-        /// Those whose disk failed.
+        /// The replicas that are offline.
         offline_replicas: Vec<NodeId> [5 +] [ignorable];
     }
 }

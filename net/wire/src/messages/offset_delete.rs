@@ -6,21 +6,21 @@ use crate::offset_fetch::OffsetFetchTopic;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of an OffsetDelete request.
     pub struct OffsetDeleteRequest {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
-        /// The topics.
+        /// The topics to which the request applies.
         topics: Vec<OffsetFetchTopic> [0 +];
     }
 
-    /// The response.
+    /// The response to an OffsetDelete request.
     pub struct OffsetDeleteResponse {
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// The topics.
+        /// The result for each topic.
         topics: Vec<OffsetCommitTopicResponse> [0 +];
     }
 }

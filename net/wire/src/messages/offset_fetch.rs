@@ -7,43 +7,43 @@ use quorate_raft::{Epoch, ErrorCode, Offset};
 message! {
     /// Asks for committed offsets.
     pub struct OffsetFetchRequest {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 - 7];
-        /// Its partitions; null asks for all that it has committed.
+        /// The partitions to look up, or `None` for all that have committed offsets.
         topics: Option<Vec<OffsetFetchTopic>> [0 - 7] [nullable 2] [default Some(Vec::new())];
-        /// Several groups.
+        /// The groups to look up, from version 8.
         groups: Vec<OffsetFetchGroup> [8 +];
-        /// Whether offsets of open transactions are refused.
+        /// Whether to return an error for offsets that are pending in open transactions.
         require_stable: bool [7 +];
     }
 
-    /// A group that is asked for.
+    /// A consumer group whose committed offsets are requested.
     pub struct OffsetFetchGroup {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [8 +];
-        /// The member that asks; null for none.
+        /// The ID of the requesting member, if any.
         member_id: Option<String> [9 +] [nullable 9] [ignorable];
-        /// Its epoch; -1 for none.
+        /// The epoch of the requesting member, or -1.
         member_epoch: i32 [9 +] [default -1] [ignorable];
-        /// Its partitions; null asks for all that it has committed.
+        /// The partitions to look up, or `None` for all that have committed offsets.
         topics: Option<Vec<OffsetFetchTopic>> [8 +] [nullable 8] [default Some(Vec::new())];
     }
 
     /// Partitions of one topic.
     pub struct OffsetFetchTopic {
-        /// The topic.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The requested partition indexes.
         partition_indexes: Vec<i32> [0 +];
     }
 
-    /// Committed offsets.
+    /// The response to an OffsetFetch request.
     pub struct OffsetFetchResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [3 +] [ignorable];
         /// Offsets by topic.
         topics: Vec<OffsetFetchTopicResponse> [0 - 7];
-        /// NONE, or the error of the group.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [2 - 7] [ignorable];
         /// Offsets of several groups.
         groups: Vec<OffsetFetchGroupResponse> [8 +];
@@ -51,39 +51,39 @@ message! {
 
     /// Committed offsets of one group.
     pub struct OffsetFetchGroupResponse {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [8 +];
         /// Offsets by topic.
         topics: Vec<OffsetFetchTopicResponse> [8 +];
-        /// NONE, or the error of the group.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [8 +];
     }
 
     /// Committed offsets of one topic.
     pub struct OffsetFetchTopicResponse {
-        /// The topic.
+        /// The topic name.
         name: String [0 +];
-        /// Its partitions.
+        /// The result for each partition.
         partitions: Vec<OffsetFetchPartitionResponse> [0 +];
     }
 
     /// The committed offset of one partition.
     pub struct OffsetFetchPartitionResponse {
-        /// The partition.
+        /// The partition index.
         partition_index: i32 [0 +];
         /// The offset; -1 if none is committed.
         committed_offset: Offset [0 +];
-        /// The epoch of the last record before it; -1 if unknown.
+        /// The leader epoch of the last consumed record, or -1 if unknown.
         committed_leader_epoch: Epoch [5 +] [default Epoch(-1)] [ignorable];
-        /// Text that the consumer left with it.
+        /// The client metadata that was committed with the offset.
         metadata: Option<String> [0 +] [nullable 0] [default Some(String::new())];
-        /// NONE, or the error of the partition.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
     }
 }
 
 impl OffsetFetchRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> OffsetFetchResponse {
         let groups = self.groups.iter().map(|group| OffsetFetchGroupResponse {
             group_id: group.group_id.clone(),

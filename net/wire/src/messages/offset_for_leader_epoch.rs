@@ -1,68 +1,69 @@
-//! OffsetForLeaderEpoch (api key 23): where an epoch ended, so that a consumer can tell whether the
-//! log was cut below its position (KIP-320).
+//! OffsetForLeaderEpoch (api key 23): returns an epoch's end offset, so that consumers can detect
+//! log truncation (KIP-320).
 
 use crate::codec::message::message;
 use crate::codec::refusal::Refusal;
 use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
 message! {
-    /// Asks where epochs ended.
+    /// A request for the end offsets of leader epochs.
     pub struct OffsetForLeaderEpochRequest {
-        /// -1 for a consumer.
+        /// The node ID of the requesting replica, or -1 for a consumer.
         replica_id: NodeId [3 +] [default -2] [ignorable];
-        /// Of which logs.
+        /// The topics to which the request applies.
         topics: Vec<OffsetForLeaderTopic> [0 +];
     }
 
-    /// A topic of the question.
+    /// A topic entry in an OffsetForLeaderEpoch request.
     pub struct OffsetForLeaderTopic {
-        /// Its name.
+        /// The topic name.
         topic: String [0 +];
-        /// Its partitions.
+        /// The partitions of this topic.
         partitions: Vec<OffsetForLeaderPartition> [0 +];
     }
 
-    /// A partition of the question.
+    /// A partition entry in an OffsetForLeaderEpoch request.
     pub struct OffsetForLeaderPartition {
-        /// The partition.
+        /// The partition index.
         partition: i32 [0 +];
-        /// The sender's epoch; -1 if it does not say.
+        /// The leader epoch known to the sender, or -1 if not provided.
         current_leader_epoch: Epoch [2 +] [default Epoch(-1)] [ignorable];
         /// The epoch whose end is asked for.
         leader_epoch: Epoch [0 +];
     }
 
-    /// Response to an OffsetForLeaderEpoch.
+    /// The response to an OffsetForLeaderEpoch request.
     pub struct OffsetForLeaderEpochResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [2 +] [ignorable];
-        /// As in the request.
+        /// The result for each topic.
         topics: Vec<OffsetForLeaderTopicResult> [0 +];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in an OffsetForLeaderEpoch response.
     pub struct OffsetForLeaderTopicResult {
-        /// Its name.
+        /// The topic name.
         topic: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<EpochEndOffset> [0 +];
     }
 
-    /// A partition of the response.
+    /// The result for one partition in an OffsetForLeaderEpoch response.
     pub struct EpochEndOffset {
-        /// NONE, 3, 6, 74, 75 or 78.
+        /// The error code, such as `NONE`, `UNKNOWN_TOPIC_OR_PARTITION`, `NOT_LEADER_OR_FOLLOWER`,
+        /// `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH` or `OFFSET_NOT_AVAILABLE`.
         error_code: ErrorCode [0 +];
-        /// The partition.
+        /// The partition index.
         partition: i32 [0 +];
-        /// The largest epoch not above the one asked for; -1 if there is none.
+        /// The latest epoch that does not exceed the requested one, or -1 if there is none.
         leader_epoch: Epoch [1 +] [default Epoch(-1)] [ignorable];
-        /// Where it ended, exclusive; -1 if there is none.
+        /// The exclusive end offset of the returned epoch, or -1 if there is none.
         end_offset: Offset [0 +] [default Offset(-1)];
     }
 }
 
 impl OffsetForLeaderEpochRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> OffsetForLeaderEpochResponse {
         let refused = |partition| EpochEndOffset {
             partition,

@@ -1,6 +1,6 @@
-//! Produce (api key 0): a client appends records.
+//! Produce (api key 0): appends records.
 //!
-//! From version 13 on a topic goes by its id, before by its name.
+//! Topics are identified by name before version 13 and by ID from then on.
 
 use crate::codec::field::{Field, read_length32};
 use crate::codec::message::{layout_of, message};
@@ -10,8 +10,11 @@ use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset};
 
 impl ProduceRequest {
-    /// Reads a request up to the first `bytes` of its records. The records are absent if `r` has
-    /// fewer. `None` unless the request has exactly one partition.
+    /// Decodes the beginning of a Produce request whose remainder is not available. Returns `None`
+    /// unless the request has exactly one partition.
+    ///
+    /// The result holds only the first `bytes` bytes of the records, or no records if there are
+    /// fewer.
     #[doc(hidden)]
     pub fn decode_start(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
         let (layout, at) = (layout_of::<Self>(version), "ProduceRequest");
@@ -47,87 +50,88 @@ impl ProduceRequest {
 }
 
 message! {
-    /// Records to append.
+    /// A request to append record batches.
     pub struct ProduceRequest {
-        /// Of a transactional producer; Quorate has no transactions.
+        /// The producer's transactional ID. Quorate does not support transactions.
         transactional_id: Option<String> [3 +] [nullable 3];
-        /// -1: respond when committed; 0: do not respond; 1: from Quorate the same as -1.
+        /// The acknowledgement mode: -1 responds after the commit, and 0 sends no response. Quorate
+        /// treats 1 like -1.
         acks: i16 [0 +];
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +];
-        /// What to append, and where.
+        /// The batches to append, by topic.
         topic_data: Few<ProduceTopic> [0 +];
     }
 
     /// A topic to append to.
     pub struct ProduceTopic {
-        /// Its name, before v13.
+        /// The topic name, used before version 13.
         name: Name [0 - 12] [ignorable];
-        /// Its id, from v13 on.
+        /// The topic ID, used from version 13.
         topic_id: Uuid [13 +] [ignorable];
-        /// Its partitions.
+        /// The partitions of this topic.
         partition_data: Few<ProducePartition> [0 +];
     }
 
     /// A partition to append to.
     pub struct ProducePartition {
-        /// The partition.
+        /// The partition index.
         index: i32 [0 +];
-        /// One record batch, as received; not looked into here.
+        /// The raw record batch, which the codec does not validate.
         records: Option<Bytes> [0 +] [nullable 0] [varies records];
     }
 
-    /// Response to a Produce.
+    /// The response to a Produce request.
     pub struct ProduceResponse {
-        /// As in the request.
+        /// The result for each topic.
         responses: Few<ProduceTopicResponse> [0 +];
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
         /// Endpoints of the leaders named in the response.
         node_endpoints: Vec<BrokerEndpoint> [10 +] [tag 0] [ignorable];
     }
 
-    /// A topic of the response.
+    /// The result for one topic in a Produce response.
     pub struct ProduceTopicResponse {
-        /// Its name, before v13.
+        /// The topic name, used before version 13.
         name: Name [0 - 12] [ignorable];
-        /// Its id, from v13 on.
+        /// The topic ID, used from version 13.
         topic_id: Uuid [13 +] [ignorable];
-        /// As in the request.
+        /// The result for each partition.
         partition_responses: Few<ProducePartitionResponse> [0 +];
     }
 
-    /// What became of one batch.
+    /// The result of appending one batch.
     pub struct ProducePartitionResponse {
-        /// The partition.
+        /// The partition index.
         index: i32 [0 +];
-        /// NONE: committed.
+        /// The error code, or `NONE` if the batch was committed.
         error_code: ErrorCode [0 +];
         /// Offset of the batch's first record; -1 with an error.
         base_offset: Offset [0 +];
-        /// -1: the batch keeps its producer's timestamps.
+        /// The broker's append time, or -1 if the producer's timestamps are kept.
         log_append_time_ms: i64 [2 +] [default -1] [ignorable];
         /// First offset of the log; -1 with an error.
         log_start_offset: Offset [5 +] [default Offset(-1)] [ignorable];
-        /// Which records are refused.
+        /// The records that caused the batch to be rejected.
         record_errors: Vec<RecordError> [8 +] [ignorable];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [8 +] [nullable 8] [ignorable];
-        /// The leader, for whoever asked the wrong node. Dropped for versions that lack it.
+        /// The current leader as known to the responding node.
         current_leader: LeaderIdAndEpoch [10 +] [tag 0] [ignorable];
     }
 
     /// A record that is refused.
     pub struct RecordError {
-        /// Its place in the batch, from 0.
+        /// The zero-based index of the record in its batch.
         batch_index: i32 [8 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         batch_index_error_message: Option<String> [8 +] [nullable 8];
     }
 }
 
 impl ProduceRequest {
-    /// The response that refuses all of it.
+    /// Builds a response that rejects the whole request with the given error.
     pub(crate) fn refused(&self, refusal: &Refusal<'_>) -> ProduceResponse {
         let refused = |index| ProducePartitionResponse {
             index,

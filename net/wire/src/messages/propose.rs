@@ -6,127 +6,141 @@ use bytes::Bytes;
 use quorate_raft::{Epoch, ErrorCode, Offset};
 
 message! {
-    /// The leader responds when the batches are committed and the reads are confirmed.
+    /// State machine proposals and reads that a node forwards to the leader. The leader responds
+    /// once the batches are committed and the reads confirmed.
     pub struct ProposeRequest {
-        /// Only the leader of this epoch serves it.
+        /// The expected leader epoch. Only that epoch's leader serves the request.
         epoch: Epoch [0 +];
-        /// The sender.
+        /// The node ID of the sender.
         node_id: i32 [0 +];
-        /// The start id of its process, which must fetch from this leader.
+        /// The ID that the sending process generated at startup. The leader accepts the request
+        /// only if that same process is replicating from it.
         start: i64 [0 +];
-        /// The sender knows the results of its proposals up to this number.
+        /// The sequence number up to which the sender knows the results of its proposals.
         known: i64 [0 +];
-        /// The leader must have handled the proposals up to this number.
+        /// The sequence number up to which the leader must already have handled the sender's
+        /// proposals.
         after: i64 [0 +];
-        /// The number of the last batch. Each batch has the low bits of its own.
+        /// The full sequence number of the last proposal in this request. The record batches
+        /// themselves carry only the low bits of their sequence numbers.
         last: i64 [0 +];
         /// One batch for each proposal.
         batches: Option<Bytes> [0 +] [nullable 0];
-        /// A majority must confirm the leader before the response.
+        /// Whether the sender has linearizable reads waiting. If so, the leader confirms its
+        /// leadership with a majority before it responds.
         has_reads: bool [0 +];
-        /// Now and then, the state of the sender.
+        /// The sender's state machine version and the hashes of its recently saved states. Only
+        /// included periodically.
         states: Vec<NodeState> [0 +];
-        /// The sender's state has applied the records before this offset. Release 0.3 does not say.
+        /// The offset up to which (exclusive) the sender's state machine has applied the log.
+        /// Release 0.3 does not send this field.
         applied: Offset [0 +] [tag 0] [default Offset(-1)];
-        /// The time for which that state's oldest work has waited.
+        /// The age in milliseconds of the oldest work queued for the sender's state machine.
         lag_ms: i32 [0 +] [tag 1];
-        /// That state has caught up since its start, and does not stand still.
+        /// Whether the sender's state machine has caught up since startup and is not stalled.
         keeps_pace: bool [0 +] [tag 2];
-        /// At most one. A request with a task has nothing else.
+        /// At most one admin task. A request with a task carries nothing else.
         tasks: Vec<AdminTask> [0 +] [tag 3];
     }
 
-    /// The version and the latest hashes of one node's state.
+    /// The version and latest hashes of one node's state machine.
     pub struct NodeState {
-        /// The node.
+        /// The node ID.
         node_id: i32 [0 +];
-        /// The version of its state machine.
+        /// The version of the node's state machine.
         version: u16 [0 +];
-        /// The end of the snapshot that it has loaded last. That may be the copy of another state.
+        /// The end offset of the snapshot that the node last loaded, which may have come from
+        /// another node.
         loaded: Offset [0 +];
-        /// Ascending.
+        /// The hashes of recently saved states, in ascending offset order.
         hashes: Vec<StateHash> [0 +];
-        /// The oldest version in which it can save the state. 0: only its own.
+        /// The oldest state machine version in whose format the node can save its state. It is 0 if
+        /// the node supports only its current version.
         oldest_version: u16 [0 +] [tag 0];
-        /// The number of the node's worst fault, or 0.
+        /// The code of the node's most severe health problem, or 0 for none.
         fault: i8 [0 +] [tag 1];
     }
 
-    /// The hash of a saved state.
+    /// The hash of a state machine's serialized state at a given log offset.
     pub struct StateHash {
-        /// The state has applied all records before this offset.
+        /// The exclusive end offset of the records applied to the saved state.
         end: Offset [0 +];
-        /// SipHash-1-3 of its bytes, with zeros as the key.
+        /// The SipHash-1-3 of the saved state, with an all-zero key.
         hash: i64 [0 +];
-        /// The version in which it was saved. 0: that of the node.
+        /// The version in which the state was saved, or 0 for the node's current version.
         version: u16 [0 +] [tag 0];
-        /// A sum that the order of its bytes does not change. 0: unknown.
+        /// An order-independent checksum of the saved bytes, or 0 if unknown.
         byte_sum: i64 [0 +] [tag 1];
     }
 
-    /// A task that only the leader can do.
+    /// An administrative operation on the state machine that a node asks the leader to perform.
     pub struct AdminTask {
-        /// 1: raise the version. 2: have all nodes save their states. 3: describe the nodes.
+        /// The task type: 1 raises the state machine version, 2 makes all nodes save their state, 3
+        /// describes the nodes.
         kind: i8 [0 +];
-        /// The version to raise to.
+        /// The state machine version to upgrade to.
         version: u16 [0 +];
-        /// The age of the call. Older reports of the voters do not count for it.
+        /// The milliseconds since the admin task was requested. For a version upgrade, the leader
+        /// only trusts the versions that voters have reported within this time.
         waited_ms: i32 [0 +];
     }
 
-    /// The leader has done a task.
+    /// The result of an admin task.
     pub struct AdminResult {
-        /// The end of its log after the task.
+        /// The leader's log end offset after the task.
         end: Offset [0 +];
-        /// The nodes, if the task asked for them.
+        /// The status of each node, if the task requested it.
         peers: Vec<PeerState> [0 +];
     }
 
     /// A node as the leader sees it.
     pub struct PeerState {
-        /// The node.
+        /// The node ID.
         node_id: i32 [0 +];
-        /// It is a voter.
+        /// Whether the node is a voter.
         is_voter: bool [0 +];
-        /// It is the leader.
+        /// Whether the node is the leader.
         leads: bool [0 +];
-        /// It has fetched lately.
+        /// Whether the node has fetched recently.
         is_reachable: bool [0 +];
-        /// The end of its log, or -1.
+        /// The node's log end offset, or -1 if unknown.
         log_end: Offset [0 +];
-        /// The offset that its state has reached, or -1.
+        /// The offset up to which the node's state machine has applied the log, or -1 if unknown.
         applied: Offset [0 +];
-        /// The version of its state machine, or 0.
+        /// The version of the node's state machine, or 0 if unknown.
         version: u16 [0 +];
-        /// As in [`NodeState`].
+        /// The code of the node's most severe health problem, or 0 for none.
         fault: i8 [0 +];
     }
 
-    /// What the leader has done.
+    /// The response to a Propose request.
     pub struct ProposeResponse {
-        /// NONE, or why the leader has not done all of it.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// Why, for people.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
-        /// The proposals up to this number are appended or refused.
+        /// The sequence number up to which proposals have been appended or rejected.
         handled: i64 [0 +];
-        /// Those that are refused because of `log.max.bytes`, and not known yet.
+        /// The sequence numbers of proposals that were rejected because of `log.max.bytes`. They
+        /// are repeated in each response until the sender acknowledges them.
         refused: Vec<Numbers> [0 +];
         /// The high watermark.
         committed: Offset [0 +];
-        /// The states of the voters, if the request had one.
+        /// The state machine version and state hashes of each voter. Set only if the sender
+        /// included its own in the request.
         states: Vec<NodeState> [0 +];
-        /// The states of a majority have not come further than this offset. -1: none is known.
+        /// An upper bound on how far a majority of the voters have applied the log to their state
+        /// machines, or -1 if unknown.
         applied: Offset [0 +] [tag 0] [default Offset(-1)];
-        /// One for the task of the request. Release 0.3 ignores tasks.
+        /// The result of the request's admin task, if any. Release 0.3 ignores tasks.
         results: Vec<AdminResult> [0 +] [tag 1];
     }
 
-    /// Proposals in a row.
+    /// An inclusive range of proposal sequence numbers.
     pub struct Numbers {
-        /// Inclusive.
+        /// The first sequence number in the range.
         first: i64 [0 +];
-        /// Inclusive.
+        /// The last sequence number in the range.
         last: i64 [0 +];
     }
 }

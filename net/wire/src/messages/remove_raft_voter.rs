@@ -6,23 +6,23 @@ use quorate_raft::{DirectoryId, ErrorCode, NodeId};
 message! {
     /// Asks the leader to remove a voter.
     pub struct RemoveRaftVoterRequest {
-        /// The cluster; null if the client does not know it.
+        /// The cluster ID, or `None` if the client does not know it.
         cluster_id: Option<String> [0 +] [nullable 0];
-        /// The voter.
+        /// The node ID of the voter.
         voter_id: NodeId [0 +];
-        /// Its data directory.
+        /// The voter's directory ID.
         voter_directory_id: DirectoryId [0 +];
-        /// The client, if a node passes its request on.
+        /// The original client, if a node is forwarding this request. A Quorate extension.
         sender: Vec<super::common::RequestSender> [0 +] [tag 10000] [ignorable];
     }
 
-    /// Response to a RemoveRaftVoter.
+    /// The response to a RemoveRaftVoter request.
     pub struct RemoveRaftVoterResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or why the voters are as before.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0] [ignorable];
     }
 }

@@ -4,17 +4,17 @@ use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// Begins a login.
+    /// A request that selects the SASL mechanism.
     pub struct SaslHandshakeRequest {
         /// Name of the mechanism.
         mechanism: String [0 +];
     }
 
-    /// Response to a SaslHandshake.
+    /// The response to a SaslHandshake request.
     pub struct SaslHandshakeResponse {
-        /// NONE, 33 or 34.
+        /// The error code, such as `NONE`, `UNSUPPORTED_SASL_MECHANISM` or `ILLEGAL_SASL_STATE`.
         error_code: ErrorCode [0 +];
-        /// The mechanisms that the listener has.
+        /// The SASL mechanisms enabled on the listener.
         mechanisms: Vec<String> [0 +];
     }
 }

@@ -1,47 +1,47 @@
-//! SyncGroup (api key 14): one member hands in the assignment, and each member receives its part.
+//! SyncGroup (api key 14): distributes the group leader's partition assignment to the members.
 
 use crate::codec::message::message;
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
 
 message! {
-    /// The request.
+    /// The body of a SyncGroup request.
     pub struct SyncGroupRequest {
-        /// The group.
+        /// The consumer group ID.
         group_id: String [0 +];
         /// The group's generation.
         generation_id: i32 [0 +];
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// The member's fixed id; null for none.
+        /// The static membership ID (`group.instance.id`), if any.
         group_instance_id: Option<String> [3 +] [nullable 0];
-        /// `consumer`, or `connect`.
+        /// The group's protocol type, such as `consumer` or `connect`.
         protocol_type: Option<String> [5 +] [nullable 0] [ignorable];
-        /// The way to assign partitions.
+        /// The name of the group's partition assignment strategy.
         protocol_name: Option<String> [5 +] [nullable 0] [ignorable];
-        /// Only the member that assigns fills this in.
+        /// The assignment of each member, sent only by the group leader.
         assignments: Vec<MemberAssignment> [0 +];
     }
 
-    /// The part of one member.
+    /// The partitions assigned to one member.
     pub struct MemberAssignment {
-        /// The member.
+        /// The ID of the group member.
         member_id: String [0 +];
-        /// Its partitions, in the format of the clients.
+        /// The member's serialized partition assignment.
         assignment: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 
-    /// The response.
+    /// The response to a SyncGroup request.
     pub struct SyncGroupResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [1 +] [ignorable];
-        /// NONE, or the reason for the refusal.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// `consumer`, or `connect`.
+        /// The group's protocol type, such as `consumer` or `connect`.
         protocol_type: Option<String> [5 +] [nullable 0] [ignorable];
-        /// The way to assign partitions.
+        /// The name of the group's partition assignment strategy.
         protocol_name: Option<String> [5 +] [nullable 0] [ignorable];
-        /// The member's partitions, in the format of the clients.
+        /// The member's serialized partition assignment.
         assignment: Option<Bytes> [0 +] [default Some(Bytes::new())];
     }
 }

@@ -3,22 +3,22 @@
 use crate::codec::message::message;
 use quorate_raft::ErrorCode;
 
-/// [`FeatureUpdate::upgrade_type`]: the level may only rise.
+/// The [`FeatureUpdate::upgrade_type`] that forbids downgrades.
 pub const UPGRADE_ONLY: i8 = 1;
 
-/// The feature whose level 1 has the users and rules in the log. Not part of Kafka's protocol.
-/// Its name is followed by `@` and the checksum that all voters have of their files.
+/// The Quorate feature whose level 1 moves users and ACL rules into the log. In requests, its name
+/// is followed by `@` and the checksum of the voters' security files.
 #[doc(hidden)]
 pub const ACCESS_FEATURE: &str = "quorate.access";
 
 message! {
-    /// Asks for other levels of features.
+    /// A request to change feature levels.
     pub struct UpdateFeaturesRequest {
-        /// How long the client waits, in ms.
+        /// The request timeout in milliseconds.
         timeout_ms: i32 [0 +] [default 60_000];
-        /// The features.
+        /// The features to update.
         feature_updates: Vec<FeatureUpdate> [0 +];
-        /// Whether to check the request only.
+        /// Whether to validate the request without applying it.
         validate_only: bool [1 +];
     }
 
@@ -26,21 +26,22 @@ message! {
     pub struct FeatureUpdate {
         /// Name of the feature.
         feature: String [0 +];
-        /// The level; below 1 the feature is to be removed.
+        /// The new feature level. A value below 1 removes the feature.
         max_version_level: i16 [0 +];
-        /// Whether the level may fall.
+        /// Whether the feature level may be lowered.
         allow_downgrade: bool [0];
-        /// [`UPGRADE_ONLY`], or 2 for a safe downgrade and 3 for one that can lose data.
+        /// The kind of change allowed: [`UPGRADE_ONLY`], 2 for a safe downgrade, or 3 for a lossy
+        /// one.
         upgrade_type: i8 [1 +] [default UPGRADE_ONLY];
     }
 
-    /// Response to an UpdateFeatures.
+    /// The response to an UpdateFeatures request.
     pub struct UpdateFeaturesResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or why no feature has changed.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
         /// The result of each feature. Dropped for versions that lack it.
         results: Vec<FeatureUpdateResult> [0 - 1] [ignorable];
@@ -50,9 +51,9 @@ message! {
     pub struct FeatureUpdateResult {
         /// Name of the feature.
         feature: String [0 +];
-        /// NONE, or why it has not changed.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The reason as a text.
+        /// A human-readable description of the error.
         error_message: Option<String> [0 +] [nullable 0];
     }
 }

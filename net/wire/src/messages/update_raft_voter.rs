@@ -6,45 +6,45 @@ use crate::codec::message::message;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 
 message! {
-    /// A voter says what it is.
+    /// A voter's report of its endpoints and supported versions to the leader.
     pub struct UpdateRaftVoterRequest {
-        /// The sender's cluster; null is accepted by Kafka.
+        /// The sender's cluster ID. Kafka also accepts `None`.
         cluster_id: Option<String> [0 +] [nullable 0];
         /// The sender's epoch.
         current_leader_epoch: Epoch [0 +];
-        /// The voter.
+        /// The node ID of the voter.
         voter_id: NodeId [0 +];
-        /// Its data directory.
+        /// The voter's directory ID.
         voter_directory_id: DirectoryId [0 +];
-        /// Its endpoints for other nodes.
+        /// The voter's controller endpoints.
         listeners: Vec<LeaderEndpoint> [0 +];
-        /// The levels of `kraft.version` that it supports.
+        /// The `kraft.version` levels that the voter supports.
         kraft_version_feature: SupportedRange [0 +];
     }
 
-    /// Levels of a feature.
+    /// An inclusive range of supported feature levels.
     pub struct SupportedRange {
-        /// Lowest.
+        /// The lowest supported level.
         min_supported_version: i16 [0 +];
-        /// Highest.
+        /// The highest supported level.
         max_supported_version: i16 [0 +];
     }
 
-    /// Response to an UpdateRaftVoter.
+    /// The response to an UpdateRaftVoter request.
     pub struct UpdateRaftVoterResponse {
-        /// How long the client was held back, in ms.
+        /// The time in milliseconds for which the request was throttled.
         throttle_time_ms: i32 [0 +];
-        /// NONE, or why the voter is none.
+        /// The error code, or `NONE` on success.
         error_code: ErrorCode [0 +];
-        /// The leader as whoever responds knows it.
+        /// The current leader as known to the responding node.
         current_leader: VoterUpdateLeader [0 +] [tag 0];
     }
 
     /// A leader with its endpoint.
     pub struct VoterUpdateLeader {
-        /// The leader; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +] [default -1];
-        /// Its epoch; -1 if unknown.
+        /// The leader's epoch, or -1 if unknown.
         leader_epoch: Epoch [0 +] [default Epoch(-1)];
         /// Host name or address; empty if unknown.
         host: String [0 +];

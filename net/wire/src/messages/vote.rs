@@ -1,4 +1,4 @@
-//! Vote (api key 52): a replica asks whether it may lead (KIP-595), or whether it might (KIP-996).
+//! Vote (api key 52): requests a vote (KIP-595) or a pre-vote (KIP-996).
 
 use crate::codec::message::message;
 use crate::{NodeEndpoint, NodeStamp};
@@ -7,71 +7,75 @@ use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 message! {
     /// Asks for a vote.
     pub struct VoteRequest {
-        /// The sender's cluster; null is accepted by Kafka.
+        /// The sender's cluster ID. Kafka also accepts `None`.
         cluster_id: Option<String> [0 +] [nullable 0];
-        /// The voter that is asked; -1 if the sender does not say.
+        /// The node ID of the receiving voter, or -1 if not provided.
         voter_id: NodeId [1 +] [default -1] [ignorable];
-        /// Exactly one, or the request is invalid.
+        /// The topics. A valid request has exactly one.
         topics: Vec<VoteTopic> [0 +];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
-    /// The topic of the quorum's log.
+    /// The topic entry in a Vote request.
     pub struct VoteTopic {
-        /// Its name.
+        /// The topic name.
         topic_name: String [0 +];
-        /// Exactly one, or the request is invalid.
+        /// The partitions. A valid request has exactly one.
         partitions: Vec<VotePartition> [0 +];
     }
 
-    /// The sender's case.
+    /// The candidate's identity, epoch and log position.
     pub struct VotePartition {
-        /// 0.
+        /// The partition index, which is always 0.
         partition_index: i32 [0 +];
-        /// The sender's epoch: for a pre-vote its current one, for a vote the one it stands for.
+        /// The sender's current epoch for a pre-vote, or the epoch it is campaigning in for a vote.
         replica_epoch: Epoch [0 +];
-        /// The sender.
+        /// The node ID of the sender.
         replica_id: NodeId [0 +];
-        /// The sender's data directory.
+        /// The replica's directory ID.
         replica_directory_id: DirectoryId [1 +] [ignorable];
-        /// Data directory of the voter that is asked.
+        /// The directory ID of the receiving voter.
         voter_directory_id: DirectoryId [1 +] [ignorable];
         /// Epoch of the sender's last record.
         last_offset_epoch: Epoch [0 +];
         /// The sender's log end offset.
         last_offset: Offset [0 +];
-        /// Only asks; no vote is given away. A version that cannot say it must not be used.
+        /// Whether this is a non-binding pre-vote. If set, it requires version 2.
         pre_vote: bool [2 +];
     }
 
-    /// Response to a Vote.
+    /// The response to a Vote request.
     pub struct VoteResponse {
-        /// NONE, 35, 42 or 104; then nothing else counts.
+        /// The error code, such as `NONE`, `UNSUPPORTED_VERSION`, `INVALID_REQUEST` or
+        /// `INCONSISTENT_CLUSTER_ID`. On an error, the other fields are ignored.
         error_code: ErrorCode [0 +];
-        /// As in the request.
+        /// The result for each topic.
         topics: Vec<VoteTopicResponse> [0 +];
         /// The leader's endpoint, if there is one and it is known.
         node_endpoints: Vec<NodeEndpoint> [1 +] [tag 0] [ignorable];
-        /// The sender's history and log versions. Not part of Kafka's protocol.
+        /// Metadata that lets the receiver check that the sender's log has the same origin as its
+        /// own and a compatible format version. A Quorate extension.
         stamp: NodeStamp [0 +] [tag 10020] [ignorable];
     }
 
-    /// The topic of the quorum's log.
+    /// The topic entry in a Vote response.
     pub struct VoteTopicResponse {
-        /// Its name.
+        /// The topic name.
         topic_name: String [0 +];
-        /// As in the request.
+        /// The result for each partition.
         partitions: Vec<VotePartitionResponse> [0 +];
     }
 
-    /// The voter's response.
+    /// The voter's result in a Vote response.
     pub struct VotePartitionResponse {
-        /// 0.
+        /// The partition index, which is always 0.
         partition_index: i32 [0 +];
-        /// NONE, 42, 74 or 125.
+        /// The error code, such as `NONE`, `INVALID_REQUEST`, `FENCED_LEADER_EPOCH` or
+        /// `INVALID_VOTER_KEY`.
         error_code: ErrorCode [0 +];
-        /// Leader of `leader_epoch`; -1 if unknown.
+        /// The node ID of the leader, or -1 if unknown.
         leader_id: NodeId [0 +];
         /// The voter's epoch.
         leader_epoch: Epoch [0 +];

@@ -1,4 +1,4 @@
-//! Frames that Kafka 4.4.0 itself sent or took: read, and written again byte for byte.
+//! Checks that frames captured from Kafka 4.4.0 decode and re-encode byte for byte.
 
 use crate::frame::{FrameReader, write_frame};
 use crate::{
@@ -14,7 +14,7 @@ struct GoldenFrame {
     bytes: Vec<u8>,
 }
 
-/// The frames of a file whose API has a codec here, and how many there are of other APIs.
+/// Parses a capture file. Returns the frames of supported APIs and the number of other frames.
 fn read(text: &str) -> (Vec<GoldenFrame>, usize) {
     let mut frames = Vec::new();
     let mut others = 0;

@@ -1,19 +1,19 @@
-//! Bytes that mean harm: wrong lengths, cut frames, random damage. No decoder may panic, or reserve
-//! more than a constant times what it was given (KAFKA-2878: a small request reserved gigabytes).
+//! Tests wrong lengths, truncated frames and random corruption. No decoder may panic or allocate
+//! more than a constant multiple of its input (KAFKA-2878: a small request allocated gigabytes).
 
 use super::sample::{Sample, Source};
 use crate::codec::message::{Message, decode_message, encode_message, layout_of};
 use crate::{Reader, Writer};
 use bytes::Bytes;
 
-/// Most memory that arrays may reserve for a byte received: the largest element against its
-/// smallest form on the wire.
+/// The maximum array memory per input byte: the worst ratio of an element's size in memory to its
+/// encoded size.
 const RESERVED_PER_BYTE_MAX: usize = 64;
 
 const SAMPLES: u64 = 4;
 const MUTATIONS: u64 = 2_000;
 
-/// A small generator (splitmix64), so that a failure repeats.
+/// A seeded random number generator (splitmix64), which makes failures reproducible.
 struct Chance(u64);
 
 impl Chance {
@@ -30,7 +30,7 @@ impl Chance {
     }
 }
 
-/// Decodes; whether it was taken.
+/// Returns whether `bytes` decodes, and asserts that allocation stays bounded.
 fn decodes<M: Message>(bytes: Vec<u8>, version: i16) -> bool {
     let bytes = Bytes::from(bytes);
     let mut reader = Reader::new(&bytes);
@@ -58,7 +58,7 @@ fn replace(bytes: &[u8], position: usize, size: usize, by: &[u8]) -> Vec<u8> {
     [&bytes[..position], by, &bytes[position + size..]].concat()
 }
 
-/// Every length, count and size in turn becomes each of the values that have broken servers.
+/// Replaces each length, count and size with boundary values that have broken other servers.
 fn wrong_lengths<M: Message>(valid: &Writer, version: i16) {
     let bytes = valid.as_bytes();
     for at in &valid.lengths {

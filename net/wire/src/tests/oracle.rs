@@ -1,5 +1,5 @@
-//! Our codecs and those of the crate `kafka-protocol`, generated from Kafka's own schemas, must say
-//! the same in every version that both know.
+//! Checks that our codecs agree, in every shared version, with the `kafka-protocol` crate, which is
+//! generated from Kafka's schemas.
 //!
 //! Conformance 79, 304.
 
@@ -14,8 +14,8 @@ use proptest::prelude::{ProptestConfig, any};
 use proptest::test_runner::TestRunner;
 use std::fmt::Debug;
 
-/// Decodes with their codec and encodes with it again, maybe in another version. `None` if that one
-/// cannot say it.
+/// Decodes a message in version `from` and re-encodes it in version `to`, using the
+/// `kafka-protocol` crate. Returns `None` if version `to` cannot represent the message.
 fn rewrite<M: Encodable + Decodable>(bytes: &Bytes, from: i16, to: i16) -> Option<Bytes> {
     let mut input = bytes.clone();
     let message = M::decode(&mut input, from).expect("they can read it");
@@ -69,9 +69,8 @@ fn check_message<M: Message + PartialEq + Debug>(
         Some(&ours),
         "version {version} of {message:?}"
     );
-    // In the version before, what is new must be missing, and nothing else. Whatever they can say
-    // there we must say too. (The other way round, we drop some hints of responses over which they
-    // fail.)
+    // The previous version must omit exactly the new fields, and we must encode whatever the
+    // reference can. The converse does not hold: we drop some response hints that it rejects.
     let before = version - 1;
     if M::VERSIONS.contains(&before)
         && let Some(theirs) = rewrite(&ours, version, before)
@@ -83,7 +82,8 @@ fn check_message<M: Message + PartialEq + Debug>(
     }
 }
 
-/// They write null where the version has none, and drop tagged fields however much these mean.
+/// Returns whether `error` is a known case in which our encoder is stricter than the
+/// `kafka-protocol` crate. That crate writes invalid nulls and drops significant tagged fields.
 fn only_we_refuse(error: &EncodeError) -> bool {
     match error {
         EncodeError::Null { .. } => true,

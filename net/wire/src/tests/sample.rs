@@ -1,17 +1,18 @@
-//! Random valid messages: most fields that a version has get a value out of given entropy, the
-//! others keep their defaults.
+//! Generates random valid messages. Most fields get a random value, and the rest keep their
+//! defaults.
 
 use crate::codec::field::Layout;
 use crate::{Few, Name, Uuid};
 use bytes::Bytes;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, Offset};
 
-/// A type that can be made up.
+/// A type for which random test values can be generated.
 pub(crate) trait Sample: Sized {
     fn sample(source: &mut Source<'_>, layout: Layout) -> Self;
 }
 
-/// Entropy. When it is used up it yields zeros, so everything ends and shrinks.
+/// A source of random bytes. It yields zeros once exhausted, so generation terminates and inputs
+/// can shrink.
 pub(crate) struct Source<'a> {
     entropy: &'a [u8],
     nullable: bool,
@@ -25,13 +26,13 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// A value for a field that may be null from this version on.
+    /// Generates a field value, which may be null from version `nullable_since`.
     pub(crate) fn field<T: Sample>(&mut self, nullable_since: i16, layout: Layout) -> T {
         self.nullable = layout.version >= nullable_since;
         T::sample(self, layout)
     }
 
-    /// Whether the next field gets a value.
+    /// Decides whether the next field gets a random value.
     pub(crate) fn fills_field(&mut self) -> bool {
         !self.byte().is_multiple_of(4)
     }
@@ -48,7 +49,7 @@ impl<'a> Source<'a> {
         self.nullable && self.byte().is_multiple_of(4)
     }
 
-    /// Mostly short; sometimes so long that a compact length takes two bytes.
+    /// Returns a random length, occasionally large enough to need a two-byte varint.
     fn length(&mut self) -> usize {
         match self.byte() {
             250.. => 300,
@@ -128,7 +129,7 @@ impl Sample for Option<Bytes> {
     }
 }
 
-/// At most one part, and that not empty: what the decoder makes of it again.
+/// Generates at most one non-empty buffer, matching what the decoder returns.
 impl Sample for Vec<Bytes> {
     fn sample(source: &mut Source<'_>, _: Layout) -> Self {
         let part: Bytes = (0..source.length()).map(|_| source.byte()).collect();

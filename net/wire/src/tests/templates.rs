@@ -1,4 +1,4 @@
-//! Templates, and reads into the memory of an earlier message, against the plain codec.
+//! Checks templates and in-place decoding against the regular codec.
 
 use super::sample::{Sample, Source};
 use crate::codec::message::{Message, layout_of};
@@ -8,7 +8,7 @@ use crate::template::Template;
 use crate::{ApiKey, ApiRequest, ApiResponse, Reader, RequestHeader, ResponseHeader, Writer};
 use bytes::Bytes;
 
-/// A seeded source of messages and of damage.
+/// A seeded generator of random messages and corruptions.
 struct Chance(u64);
 
 impl Chance {
@@ -47,7 +47,7 @@ impl Chance {
         vec![self.next() as u8; 1 + self.next() % 300].into()
     }
 
-    /// Leaves half of the frames whole.
+    /// Returns the encoded frame, corrupted half of the time.
     fn damage(&mut self, out: Writer) -> Bytes {
         let mut frame = out.into_bytes();
         let at = self.next() % frame.len();

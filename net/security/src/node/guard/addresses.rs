@@ -1,5 +1,5 @@
-//! Where clients find each node. A client that came by one listener is sent to the listeners of the
-//! same name.
+//! Tracks each node's client listeners, so that a client is directed to listeners with the same
+//! name as the one it used.
 
 use super::Guard;
 use crate::settings::ListenerSettings;
@@ -7,7 +7,7 @@ use quorate_raft::{Endpoint, NodeId};
 use quorate_wire::{LeaderEndpoint, ListenerKind};
 
 impl Guard {
-    /// The client listeners of this node.
+    /// Returns the advertised client listeners of this node.
     #[must_use]
     pub fn own_listeners(&self) -> Vec<LeaderEndpoint> {
         let clients = self.settings.listeners.iter();
@@ -20,7 +20,7 @@ impl Guard {
         clients.map(endpoint).collect()
     }
 
-    /// The client listeners of a node, as far as they are known.
+    /// Returns the known client listeners of `node`.
     #[must_use]
     pub fn listeners_of(&self, node: NodeId) -> Vec<LeaderEndpoint> {
         if node == self.settings.node_id {
@@ -33,7 +33,10 @@ impl Guard {
             .unwrap_or_default()
     }
 
-    /// Takes the client listeners of a node. `knows_best`: that node or the leader has named them.
+    /// Records the client listeners of `node`.
+    ///
+    /// An existing entry is replaced only if `knows_best` is set. Set it when the information comes
+    /// from `node` itself or from the leader.
     pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], knows_best: bool) {
         let addresses = &mut self.seen().addresses;
         if !listeners.is_empty() && (knows_best || !addresses.contains_key(&node)) {
@@ -41,14 +44,14 @@ impl Guard {
         }
     }
 
-    /// Takes the client listeners that a node has named as its own, also if it names none.
+    /// Stores the client listeners that a node reported for itself, even if the list is empty.
     #[doc(hidden)]
     pub fn replace_listeners(&self, node: NodeId, listeners: &[LeaderEndpoint]) {
         self.seen().addresses.insert(node, listeners.to_vec());
     }
 
-    /// Where `node` has the listener with the name of this node's listener number `listener`.
-    /// `None` stands for the first listener for clients.
+    /// Returns the address of the listener on `node` that has the same name as a local listener.
+    /// `listener` is the local index, or `None` for the first client listener.
     #[doc(hidden)]
     #[must_use]
     pub fn address_of(&self, node: NodeId, listener: Option<u16>) -> Option<Endpoint> {

@@ -1,4 +1,4 @@
-//! Counts denied requests and failed logins, and names a few of them in the log.
+//! Counters for denied requests and failed logins, and rate-limited logging of denials.
 
 use super::Guard;
 use crate::node::principal::Principal;
@@ -29,7 +29,7 @@ impl Default for Denials {
 }
 
 impl Guard {
-    /// Requests that lacked a right, and logins that failed, since the start.
+    /// Returns the numbers of denied requests and failed logins since startup.
     #[doc(hidden)]
     #[must_use]
     pub fn denials(&self) -> (u64, u64) {

@@ -1,4 +1,4 @@
-//! The users and rules in a backup, and the words for them.
+//! Prepares users and ACL rules for a backup, and summarizes those that a backup contains.
 
 use super::editor::Editor;
 use super::tables::{GUARDED, IN_USE, Tables, WITHHELD};
@@ -17,11 +17,14 @@ impl Tables<'_> {
     }
 }
 
-/// The tables for the backup of a quorum with this status; `None` if it uses files. If the status
-/// lacks them, they are empty, and give no right even by `allow.everyone.if.no.acl.found`.
+/// Returns the users and ACL rules to store in a backup, or `None` if the quorum keeps them in
+/// files.
+///
+/// If `status` does not include the users and rules, the result is marked as incomplete. It then
+/// grants no permission, even with `allow.everyone.if.no.acl.found`.
 ///
 /// # Errors
-/// They are malformed.
+/// Fails if the tables in `status` are malformed.
 #[doc(hidden)]
 pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, SecurityError> {
     if !status.is_in_log {
@@ -37,17 +40,17 @@ pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, 
     Ok(Some(editor.tables))
 }
 
-/// The users and rules that a snapshot or a backup has.
+/// A summary of the users and ACL rules in a snapshot or backup.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct SavedAccess {
-    /// The quorum kept them in its log.
+    /// Whether the quorum stored users and ACL rules in its log.
     pub is_in_log: bool,
-    /// It did, but the file lacks them.
+    /// Whether the log's users and ACL rules were left out of the backup.
     pub is_withheld: bool,
-    /// The quorum had rules or an authorizer.
+    /// Whether the quorum had ACL rules or an authorizer.
     pub is_guarded: bool,
-    /// Sorted.
+    /// The user names, sorted.
     pub users: Vec<String>,
     pub rules: usize,
 }
@@ -68,8 +71,10 @@ impl SavedAccess {
         }
     }
 
+    /// Reads the summary from a backup file.
+    ///
     /// # Errors
-    /// The file is no whole backup.
+    /// Fails if the file is not a complete backup.
     pub fn in_file(path: &Path) -> Result<Self, SecurityError> {
         let fault = |error: &dyn Display| SecurityError::new(error.to_string());
         let info = open_snapshot(&FileDisk, path).map_err(|error| fault(&error))?;
@@ -77,7 +82,7 @@ impl SavedAccess {
         Ok(Self::of(state.and_then(|state| state.access).as_deref()))
     }
 
-    /// Says which users a restore brings back.
+    /// Returns a message for the operator that lists the restored users and the number of rules.
     #[must_use]
     pub fn restored(&self) -> String {
         let (count, rules) = (self.users.len(), self.rules);

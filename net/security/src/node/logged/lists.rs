@@ -1,5 +1,5 @@
-//! The thread that lists users and rules. A full list takes a tenth of a second, and commits must
-//! not wait for it.
+//! The worker thread that lists users and ACL rules. A full listing takes about 100 ms and must not
+//! delay commits.
 
 use crate::worker::Worker;
 use quorate_wire::{ApiResponse, EncodeError, Writer};
@@ -10,13 +10,13 @@ pub(in crate::node) static WORKER: Worker = Worker::named("access-lists");
 
 type Body = Result<Vec<u8>, EncodeError>;
 
-/// Gets the encoded body of a response that lists users or rules.
+/// A handle to a listing of users or ACL rules that is being encoded in the background.
 #[doc(hidden)]
 pub struct Listed(Arc<Mutex<Receiver<Body>>>);
 
 impl Listed {
-    /// Has the thread make a response. It makes no other until this one is taken or dropped, so
-    /// lists that nobody reads do not fill the memory.
+    /// Builds a response on the worker thread. The worker blocks until the result is taken or
+    /// dropped, so unread listings cannot accumulate in memory.
     pub(super) fn by(version: i16, list: impl FnOnce() -> ApiResponse + Send + 'static) -> Self {
         let (sender, body) = sync_channel(0);
         let body = Arc::new(Mutex::new(body));
@@ -31,10 +31,10 @@ impl Listed {
         Self(body)
     }
 
-    /// The body, once it is made.
+    /// Returns the encoded response body if it is ready.
     ///
     /// # Errors
-    /// It is not made yet, or too many lists wait.
+    /// Returns `Empty` while the job is pending, and `Disconnected` if the queue was full.
     pub fn try_recv(&self) -> Result<Body, TryRecvError> {
         let body = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         body.try_recv()

@@ -1,12 +1,12 @@
-//! The entries of a node's files that still count when the log has the users and rules: the logins
-//! of nodes and super users, and the rules for CLUSTER_ACTION.
+//! The file entries that stay in effect after users and ACL rules move to the log: the credentials
+//! of nodes and super users, and CLUSTER_ACTION rules.
 //!
-//! The log has them too, for a node with a new disk. An entry of a file counts beside those, until
-//! a record retires that very entry. So a node that has missed a removal obeys it once it has the
-//! record, and a new entry in a file works without a leader.
+//! The log also has these entries, for nodes with a new disk. A file entry applies until a record
+//! retires that exact entry. So a node that missed a removal honours it once it has the record, and
+//! a new file entry works without a leader.
 //!
-//! The leader cannot know the passwords in the files of other nodes. So a password of a file also
-//! stops counting if it was set before the switch, or before the log's last change of its user.
+//! The leader cannot see other nodes' files. A file password is therefore also ignored if it was
+//! set before the import, or before the last change to its user in the log.
 
 use super::tables::{
     ALL_USERS, RETIRED_PASSWORDS, RETIRED_RULES, Tables, gives_node_right, names_of, retired_key,
@@ -23,18 +23,20 @@ use std::net::IpAddr;
 /// The passwords of one user.
 type Credentials = BTreeMap<Hash, Credential>;
 
-/// The passwords of one user in the file, and when they were set.
+/// A user's credentials from the users file, and the time at which they were set.
 type Entry = (Credentials, i64);
 
 pub(in crate::node) struct Local {
-    /// By name, without `User:`. The file need not have a password for each.
+    /// Nodes and super users by name, without `User:`. The value is `None` if the file has no
+    /// password for the user.
     users: BTreeMap<String, Option<Entry>>,
-    /// The rules that give or take the right of nodes, each with its [`retired_key`].
+    /// The ACL file's rules that allow or deny CLUSTER_ACTION. Each is paired with the key under
+    /// which the log would record its removal (see [`retired_key`]).
     rules: Vec<(Rule, Vec<u8>)>,
 }
 
 impl Local {
-    /// `login`: the user as which this node logs in at others.
+    /// Selects the file entries of nodes and super users. `login` is this node's own SASL user.
     pub(in crate::node) fn of(
         super_users: &[String],
         (users, rules): (&Users, &[Rule]),
@@ -68,7 +70,8 @@ impl Local {
         self.users.contains_key(name)
     }
 
-    /// The passwords of the file that count for a user, in the place of those in the log.
+    /// Returns a user's credentials from the local users file, unless the log has revoked or
+    /// superseded them. The returned credentials take precedence over those in the log.
     pub(super) fn passwords(&self, tables: Tables<'_>, name: &str) -> Option<&Credentials> {
         let is_retired = |one: &Credential| tables.lists(RETIRED_PASSWORDS, one.salt());
         let (own, set_at) = self.users.get(name)?.as_ref()?;
@@ -76,15 +79,18 @@ impl Local {
         (!is_outdated && !own.values().any(is_retired)).then_some(own)
     }
 
-    /// The rules of the file that count.
+    /// Returns the ACL file's CLUSTER_ACTION rules, except those that the log records as removed.
     pub(super) fn rules(&self, tables: Tables<'_>) -> impl Iterator<Item = &Rule> {
         let rules = self.rules.iter();
         let rules = rules.filter(move |(_, key)| !tables.lists(RETIRED_RULES, key));
         rules.map(|(rule, _)| rule)
     }
 
-    /// Whether the rules of the file and of the log give a client the right of nodes. A rule that
-    /// the file had `at_switch` and the log lacks was removed before, while this node was away.
+    /// Returns whether the rules in the ACL file and in the log together grant CLUSTER_ACTION to a
+    /// principal.
+    ///
+    /// `at_switch` holds the rules that the file had when ACL rules moved to the log. Such a rule
+    /// is ignored if the log lacks it, because it was then removed while this node was offline.
     pub(in crate::node) fn is_node(
         &self,
         tables: &AccessTables,
@@ -100,7 +106,7 @@ impl Local {
     }
 }
 
-/// The addresses that the log's rules for a principal name.
+/// Returns the host addresses in the log's ACL rules for a principal.
 pub(in crate::node) fn hosts_of(tables: &AccessTables, principal: &Principal) -> Vec<IpAddr> {
     let rules = names_of(principal).flat_map(|name| Tables(tables).rules_of(name));
     rules.filter_map(|rule| rule.host).collect()

@@ -1,11 +1,11 @@
-//! The file `quorate-switched` in a data directory: the entries that the node's files had when it
-//! first used the log's users and rules. It has no secrets. Its lines are:
+//! The `quorate-switched` marker file, which records what a node's security files contained when it
+//! first used the users and ACL rules in the log. It holds no secrets. Its lines are:
 //!
-//! - `local NAME`: a node or a super user, whose login is still in the file
-//! - `user CHECKSUM NAME`, and each rule as in its file
+//! - `local NAME`: a node or super user, whose credentials stay in the file
+//! - `user CHECKSUM NAME`, and each rule in ACL file syntax
 //!
-//! It is empty from when the node hears of the switch until it has caught up. So a restart in
-//! between does not make the node go by its files.
+//! The marker is created empty when the node learns of the switch and filled once it has caught up,
+//! so that a restart in between does not fall back to the files.
 
 use crate::SecurityError;
 use crate::login::users::UserChange;
@@ -30,13 +30,16 @@ pub(super) fn has_marker(dir: &Path) -> bool {
     dir.join(MARKER_NAME).exists()
 }
 
-/// The rules for nodes that the file had at the switch; `None` if this node has not heard of one.
+/// Returns the rules that allowed CLUSTER_ACTION in this node's ACL file when ACL rules moved to
+/// the log. Returns `None` if `dir` has no record of that migration.
 pub(in crate::node) fn rules_at_switch(dir: &Path) -> Option<BTreeSet<Rule>> {
     has_marker(dir).then(|| Marker::read(dir).unwrap_or_default().node_rules())
 }
 
 impl Marker {
-    /// Damaged lines are left out, so their entries count as changed.
+    /// Reads the `quorate-switched` file in `dir`, or returns `None` if it is unreadable or empty.
+    ///
+    /// Malformed lines are skipped. The user or rule on such a line is later treated as edited.
     pub(super) fn read(dir: &Path) -> Option<Self> {
         let bytes = fs::read(dir.join(MARKER_NAME)).ok();
         let bytes = bytes.filter(|bytes| !bytes.is_empty())?;
@@ -55,7 +58,7 @@ impl Marker {
         Some(marker)
     }
 
-    /// The rules that allow the right of nodes.
+    /// Returns the rules that allow CLUSTER_ACTION.
     pub(super) fn node_rules(&self) -> BTreeSet<Rule> {
         let allows = |rule: &&Rule| !rule.is_deny && RuleRef::from(*rule).is_for_nodes();
         self.rules.iter().filter(allows).cloned().collect()
@@ -69,7 +72,10 @@ impl Marker {
     }
 }
 
-/// Refuses a change of a file in `dir` that its node would not obey.
+/// Rejects a change to a users or ACL file if the node would ignore it.
+///
+/// A node ignores most file changes once its log stores the users and rules. `dir` is the node's
+/// data directory.
 pub(in crate::node) fn check_file_counts(dir: &Path, change: &Change) -> Result<(), SecurityError> {
     let Some(marker) = Marker::read(dir) else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! The switch from files to the log: the reasons against it, and the records that import the files.
+//! Imports users and ACL rules from files into the log, after checking that it is safe to do so.
 
 use super::editor::{Editor, check_files_fit};
 use super::tables::{IN_USE, Tables, WITHHELD};
@@ -11,18 +11,20 @@ use quorate_storage::AccessTables;
 use std::mem;
 use std::sync::Arc;
 
-/// An import is cut into records of about this size.
+/// The approximate size of each log record written when users and ACL rules are imported from
+/// files.
 const RECORD_BYTES: usize = 64 << 10;
 
 impl Guard {
-    /// The same on nodes whose files and settings give the same users the same rights.
+    /// Returns a checksum that is equal on nodes with equivalent users, ACL rules and authorizer
+    /// settings.
     #[doc(hidden)]
     #[must_use]
     pub fn switch_checksum(&self) -> i64 {
         self.state.load().checksum ^ self.authorizer_checksum.rotate_left(1)
     }
 
-    /// Refuses if the files of this node cannot be imported.
+    /// Checks that this node's files can be imported into the log.
     pub(super) fn check_switch(&self) -> Result<(), SecurityError> {
         if !self.has_users_or_rules() {
             return Err(SecurityError::new(
@@ -44,23 +46,25 @@ impl Guard {
         }
     }
 
-    /// Refuses tables with which this node or a voter would lack its right.
+    /// Checks that this node and all known voters would have CLUSTER_ACTION under `tables`.
     pub(super) fn check_node_rights(&self, tables: &AccessTables) -> Result<(), SecurityError> {
         let (known, logged) = (&self.known_voters(), Some(tables));
         (self.state()).check_node_rights(&self.settings, Voters { known, logged })
     }
 
-    /// Whether a log with these tables has its users and rules, so that it takes no import.
+    /// Returns whether `tables` already holds the users and ACL rules, so that no import is
+    /// allowed.
     #[doc(hidden)]
     #[must_use]
     pub fn is_imported(tables: &AccessTables) -> bool {
         Tables(tables).has(IN_USE) && !Tables(tables).has(WITHHELD)
     }
 
-    /// Begins to import the files. `switch_ms` is the time since 1970, unless the quorum is new.
+    /// Starts importing the files into the log. `switch_ms` is the current Unix time, or `None` for
+    /// a new quorum.
     ///
     /// # Errors
-    /// A file is missing, wrong or too long, or a node would lose its right.
+    /// Fails if a file is missing, invalid or too large, or if a node would lose CLUSTER_ACTION.
     #[doc(hidden)]
     pub fn begin_import(&self, switch_ms: Option<i64>) -> Result<Import, SecurityError> {
         self.check_switch()?;
@@ -74,23 +78,28 @@ impl Guard {
     }
 }
 
-/// An import that is under way. It takes many small records, so that no loop stalls.
+/// An import of users and ACL rules in progress. It is split into small records to avoid stalling
+/// an event loop.
 #[doc(hidden)]
 pub struct Import {
     files: Arc<State>,
     switch_ms: Option<i64>,
-    /// The entries that are done.
+    /// The number of users imported so far.
     users: usize,
     rules: usize,
     has_begun: bool,
 }
 
 impl Import {
-    /// The edits of the next record for a log with these tables. The last record puts them to use,
-    /// see [`Guard::is_imported`]. After a restore without users, those that were added since stay.
+    /// Returns the payload of the next log record that imports users and ACL rules. `tables` holds
+    /// the users and rules that the log has so far.
+    ///
+    /// The last record puts the imported data into effect; see [`Guard::is_imported`]. The log may
+    /// already have active users if they were created after restoring a backup that had none. Those
+    /// users are preserved.
     ///
     /// # Errors
-    /// A limit is passed, or the files have changed.
+    /// Fails if a limit is exceeded or the files have changed.
     pub fn next_record(
         &mut self,
         guard: &Guard,

@@ -1,8 +1,8 @@
-//! The log's users and rules as one node knows them at one moment.
+//! A node's snapshot of the users and ACL rules in the log.
 //!
-//! A right counts only if both the committed and the newest tables give it. So a grant counts from
-//! its commit on, and a removal from its append on. A new leader has every committed removal in its
-//! log, and obeys it before it knows its high watermark.
+//! A permission applies only if both the committed and the newest tables grant it. So a grant takes
+//! effect on commit, and a revocation on append. A new leader has every committed revocation in its
+//! log, and enforces it even before it knows its high watermark.
 
 use super::tables::{IN_USE, Tables};
 use crate::node::principal::Principal;
@@ -14,17 +14,20 @@ use quorate_wire::right::{Operation, Resource};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// The facts that a replica passes to its guard.
+/// The users and ACL rules in a replica's log, and whether they are up to date. The replica
+/// publishes this for use in authorization.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct LoggedAccess {
-    /// The tables at the end of the log, if they are in use.
+    /// The users and ACL rules as of the end of the log, or `None` if the log does not store them.
     pub newest: Option<Arc<AccessTables>>,
-    /// Those at the high watermark, or a little before it.
+    /// The users and ACL rules as of the high watermark, or shortly before it.
     pub committed: Option<Arc<AccessTables>>,
-    /// The node has not caught up, and its quorum may keep users and rules in the log.
+    /// Whether this node's users and ACL rules may be stale because it has not caught up with a
+    /// leader. Only set if the quorum may be storing them in the log.
     pub is_unsure: bool,
-    /// Voters have passed the gate for the switch, even if this log does not show it yet.
+    /// Whether this node has learned that the quorum stores users and ACL rules in the log. The
+    /// local log may not contain them yet.
     pub has_heard_of_switch: bool,
 }
 
@@ -38,17 +41,17 @@ impl PartialEq for LoggedAccess {
     }
 }
 
-/// Whether the import into these tables is complete.
+/// Returns whether users and ACL rules have been fully imported into `tables` and are in effect.
 #[doc(hidden)]
 #[must_use]
 pub fn is_in_use(tables: &AccessTables) -> bool {
     Tables(tables).has(IN_USE)
 }
 
-/// Tables that are in use.
+/// The users and ACL rules as of one position in the log.
 pub(super) struct Version {
     tables: Arc<AccessTables>,
-    /// The rights that each user has by `allow.everyone.if.no.acl.found`.
+    /// The permissions that every user has through `allow.everyone.if.no.acl.found`.
     of_all: Rights,
 }
 
@@ -64,7 +67,8 @@ impl Version {
 
 #[derive(Default)]
 pub(in crate::node) struct View {
-    /// `None`: the files count.
+    /// The users and ACL rules as of the end of the log, or `None` while the node reads them from
+    /// files.
     pub(super) newest: Option<Version>,
     pub(super) committed: Option<Version>,
     pub(super) is_unsure: bool,
@@ -97,7 +101,7 @@ impl View {
         self.newest().map(|tables| tables.0)
     }
 
-    /// Whether there are rules, and each client has all rights on the cluster all the same.
+    /// Returns whether every client has full cluster permissions even though ACL rules exist.
     pub(super) fn leaves_cluster_open(&self) -> bool {
         self.committed.as_ref().is_some_and(|version| {
             version.of_all.has(Resource::Cluster, Operation::Alter)
@@ -105,7 +109,7 @@ impl View {
         })
     }
 
-    /// Whether a resource has no rule any more, and stays closed all the same.
+    /// Returns whether a resource type has no rules left but still denies access by default.
     pub(super) fn keeps_closed(&self, resource: i8) -> bool {
         (self.committed.as_ref()).is_some_and(|version| version.read().is_kept_closed(resource))
     }
@@ -114,7 +118,8 @@ impl View {
         self.newest.as_ref().map(Version::read)
     }
 
-    /// The tables that lists and backups show.
+    /// Returns the users and ACL rules to use in listings and backups. This is the committed
+    /// version if it is known, and otherwise the newest.
     pub(super) fn shown(&self) -> Option<Tables<'_>> {
         self.committed.as_ref().map(Version::read).or(self.newest())
     }

@@ -1,6 +1,6 @@
-//! Gives out the files of this node, and passes changes of them on to the thread that writes them.
+//! Serves copies of this node's security files, and queues changes for the reloader thread.
 //!
-//! The response to a change waits in its connection until the change is written.
+//! The connection holds back the response to a change until the change is written.
 
 use crate::node::change::{Change, user_changes};
 use crate::node::guard::Guard;
@@ -28,8 +28,9 @@ const NOT_PRIVATE: &str = "a node gives its files only over TLS, and only to a u
                            certificate or a login";
 
 impl Guard {
-    /// The response to a request for the files, or for a change of them. That to a change holds
-    /// only if the change is written. `is_private`: the sender has a name, and TLS.
+    /// Handles a request to copy or change the security files. The response to a change is valid
+    /// only once the write succeeds. `is_private` means that the sender is authenticated and uses
+    /// TLS.
     pub(super) fn serve_files(
         &self,
         request: &ApiRequest,

@@ -1,4 +1,4 @@
-//! Responds to requests about users and rules by the files of this node.
+//! Serves requests about users and ACL rules from this node's files.
 
 use crate::node::change::is_for_this_node;
 use crate::node::guard::Guard;
@@ -18,7 +18,8 @@ const USERS_ELSEWHERE: &str = "each node has its own file of users. Use `quorate
                                tools work after `quorate security switch`";
 
 impl Guard {
-    /// `is_private`: the sender has a name, and TLS.
+    /// Responds to a user or ACL request from the local files. `is_private` means that the sender
+    /// is authenticated and uses TLS.
     pub(in crate::node) fn respond_by_files(
         &self,
         request: &ApiRequest,
