@@ -1,7 +1,7 @@
-//! Asks a node one thing after the other, over a plain blocking socket.
+//! A synchronous client that sends one request at a time to a single node.
 //!
-//! For threads that may wait: supervisors, the admin listener, and programs that test a quorum from
-//! outside. It decides nothing and tries nothing again.
+//! It is meant for threads that may block, such as supervisors and tests. It neither follows the
+//! leader nor retries requests.
 
 use crate::outbound::Outbound;
 use quorate_security::{Channel, ClientSecurity};
@@ -11,7 +11,7 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-/// Connects to the first address of a name that responds.
+/// Connects to the first address of `host` that accepts the connection.
 fn connect(host: &str, port: u16, patience: Duration) -> io::Result<TcpStream> {
     let mut failure = io::Error::from(io::ErrorKind::NotFound);
     for address in (host, port).to_socket_addrs()? {
@@ -34,11 +34,11 @@ pub struct BlockingClient {
 }
 
 impl BlockingClient {
-    /// Connects as `name` and learns what the node speaks. Each step and each response may take as
-    /// long as `patience`.
+    /// Connects with the client id `name` and negotiates API versions. `patience` is the timeout
+    /// for each connect, read and write.
     ///
     /// # Errors
-    /// It cannot be found or reached, refuses this client, or does not respond.
+    /// Fails if the node is unreachable, rejects this client or does not respond.
     pub fn connect(
         host: &str,
         port: u16,
@@ -74,16 +74,16 @@ impl BlockingClient {
             asked: 0,
         };
         while !client.outbound.is_ready() {
-            // Nothing was asked yet, so nothing but the negotiation gets a response.
+            // Only negotiation responses can arrive at this point.
             client.exchange()?;
         }
         Ok(client)
     }
 
-    /// The response to `request`. After an error the connection is of no use any more.
+    /// Sends `request` and waits for the response. The connection is unusable after an error.
     ///
     /// # Errors
-    /// It does not respond, or not in the protocol.
+    /// Fails if the node does not respond or violates the protocol.
     pub fn ask(&mut self, request: &ApiRequest) -> io::Result<ApiResponse> {
         self.asked = self.asked.wrapping_add(1);
         let enqueued = self.outbound.enqueue(request, self.asked);
@@ -95,10 +95,10 @@ impl BlockingClient {
         }
     }
 
-    /// The state of the quorum; `None` if this node does not lead it.
+    /// Returns the quorum's state, or `None` if the response has no view from the leader.
     ///
     /// # Errors
-    /// As [`Self::ask`].
+    /// See [`Self::ask`].
     pub fn describe_quorum(
         &mut self,
         topic: &str,
@@ -109,7 +109,7 @@ impl BlockingClient {
         })
     }
 
-    /// Sends what is to be sent and reads once.
+    /// Writes pending output, reads once, and returns a response if one is complete.
     fn exchange(&mut self) -> io::Result<Option<ApiResponse>> {
         self.check_trust()?;
         self.write()?;
@@ -119,7 +119,7 @@ impl BlockingClient {
         Ok(response.map(|(_, response)| response))
     }
 
-    /// The clients of a node follow its trust store.
+    /// Checks that the server is still trusted, since a node can reload its trust store.
     fn check_trust(&mut self) -> io::Result<()> {
         (self.security.review(&mut self.channel, &self.host)).map_err(io::Error::other)
     }

@@ -1,4 +1,4 @@
-//! What the calls by key take and return.
+//! Argument and result types of the key-value API.
 
 use crate::key_error::KeyError;
 use crate::records::unix_ms;
@@ -6,13 +6,13 @@ use bytes::Bytes;
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, Header, NewRecord};
 use quorate_raft::Offset;
 
-/// The longest key that a read can ask for.
+/// Maximum key length for reads and puts.
 const KEY_BYTES_MAX: usize = 32 << 10;
 
-/// A fact that must hold for a [`Write`] to be stored.
+/// A precondition that must hold for a [`Write`] to be stored.
 pub type Condition = quorate_format::Condition<Bytes>;
 
-/// A new value of a key, or its deletion.
+/// A put or delete of one key, with optional preconditions.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Write {
@@ -22,7 +22,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// Sets the value of a key.
+    /// Creates a write that sets `key` to `value`.
     pub fn put(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
         Self {
             value: Some(value.as_ref().to_vec()),
@@ -30,7 +30,7 @@ impl Write {
         }
     }
 
-    /// Deletes a key, if it is there.
+    /// Creates a write that deletes `key` if it exists.
     pub fn delete(key: impl AsRef<[u8]>) -> Self {
         Self {
             key: key.as_ref().to_vec(),
@@ -52,7 +52,7 @@ impl Write {
 pub struct Entry {
     /// The key.
     pub key: Bytes,
-    /// Its value.
+    /// The key's current value.
     pub value: Bytes,
     /// The offset of the record, for [`Condition::Offset`].
     pub offset: Offset,
@@ -62,14 +62,14 @@ pub struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Lookup {
-    /// `None` if the key is absent.
+    /// The key's current entry, or `None` if the key does not exist.
     pub entry: Option<Entry>,
-    /// A watch from this offset gets all later changes.
+    /// The offset at which to start a watch to receive all changes after this read.
     pub end: Offset,
 }
 
 impl Lookup {
-    /// The condition that the key is still as it was read.
+    /// Returns a condition that holds only if the key is still as it was read.
     #[must_use]
     pub fn unchanged(&self) -> Condition {
         self.entry
@@ -78,23 +78,23 @@ impl Lookup {
     }
 }
 
-/// The keys with a prefix, at one moment.
+/// A point-in-time view of the keys with a given prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listing {
-    /// In the order of the bytes of their keys.
+    /// The entries, sorted bytewise by key.
     pub entries: Vec<Entry>,
-    /// A watch from this offset gets all later changes.
+    /// The offset at which to start a watch to receive all changes after this listing.
     pub end: Offset,
 }
 
-/// A committed record of a key.
+/// A committed put or delete, as reported by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Change {
     /// The key.
     pub key: Bytes,
-    /// `None` if the key is deleted.
+    /// The new value, or `None` if the key was deleted.
     pub value: Option<Bytes>,
     /// The offset of the record.
     pub offset: Offset,

@@ -1,4 +1,4 @@
-//! Host names to addresses, by the system's resolver.
+//! Asynchronous host name resolution through the system resolver.
 
 use crate::error::Address;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -8,18 +8,18 @@ use tokio::sync::watch;
 
 type Found = io::Result<Vec<SocketAddr>>;
 
-/// The lookups of one client.
+/// A client's pending DNS lookups.
 ///
-/// The resolver blocks, and cannot be cancelled. A lookup that outlasts its call is therefore kept
-/// for the next one, so that a client never has two for the same address. It has a thread of its
-/// own: a tokio loop would wait for it at its end.
+/// The resolver blocks and cannot be cancelled, so a lookup that outlives its call is reused by the
+/// next call for that address. Each lookup has a dedicated thread, because a tokio runtime would
+/// wait for a blocking task at shutdown.
 #[derive(Clone, Default)]
 pub(crate) struct Lookups(Arc<Mutex<Vec<(Address, Lookup)>>>);
 
 type Lookup = watch::Receiver<Option<Found>>;
 
 impl Lookups {
-    /// All addresses of a host, in the resolver's order.
+    /// Returns all addresses of a host, in the resolver's order.
     pub(crate) async fn resolve(&self, address: &Address) -> Found {
         if let Ok(ip) = address.host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, address.port)]);

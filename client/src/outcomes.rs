@@ -1,19 +1,20 @@
-//! What the calls of a client take and return.
+//! Argument and result types of produce, fetch and offset queries.
 
 use bytes::Bytes;
 use quorate_raft::Offset;
 
-/// A batch is committed.
+/// The acknowledgement of a committed batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProduceAck {
-    /// Offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
 }
 
-/// Committed records.
+/// The committed records and log bounds returned by a fetch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResult {
-    /// Whole batches; the first may begin below the offset asked for. Empty: nothing new.
+    /// Complete record batches, or empty if there is no new data. The first batch may start before
+    /// the requested offset.
     pub records: Bytes,
     /// First offset that is not committed.
     pub high_watermark: Offset,
@@ -21,13 +22,13 @@ pub struct FetchResult {
     pub log_start: Offset,
 }
 
-/// Which offset is meant.
+/// The log position to look up with `Client::list_offsets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// The log's first.
+    /// The log start offset.
     Earliest,
-    /// That of the first record that is not in a snapshot only.
+    /// The first offset stored in a log segment. Earlier records exist only in a snapshot.
     FirstSegment,
-    /// That of the next record that will be committed.
+    /// The offset of the next record to be committed.
     Latest,
 }

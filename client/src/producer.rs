@@ -1,15 +1,15 @@
-//! Numbers batches, so that the log stores each of them once, however often it is sent.
+//! Assigns producer ids and sequence numbers, so that the log can deduplicate retries.
 //!
-//! Each call takes a new epoch of its producer ids. So a call does not depend on the result of the
-//! one before, and a delayed batch of that call is refused.
+//! Each call bumps the producer epoch. It is therefore independent of the previous call's outcome,
+//! and delayed batches from that call are fenced.
 
 use bytes::Bytes;
 use quorate_format::{BATCH_BYTES_MAX, BatchHeader, with_producer};
 
-/// The log remembers so many batches of one producer.
+/// Number of recent batches per producer that the log remembers for deduplication.
 const BATCHES_KEPT: usize = 5;
 
-/// An idempotent producer, with the numbers of its next batch.
+/// An idempotent producer's id, epoch and next sequence number.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Producer {
     id: i64,
@@ -18,7 +18,8 @@ pub(crate) struct Producer {
 }
 
 impl Producer {
-    /// A node would hand out a random id too, so the client does not ask for one.
+    /// Creates a producer with a random id. A server would also pick one at random, so no request
+    /// is needed.
     pub(crate) fn new() -> Self {
         let id = i64::from_be_bytes(quorate_security::random()) & i64::MAX;
         Self {
@@ -37,8 +38,8 @@ impl Producer {
         self.epoch.checked_add(1).map_or_else(Self::new, next)
     }
 
-    /// `batch` with these numbers. A batch that has its own stays as it is, and so does one that
-    /// the leader will refuse as damaged or too large.
+    /// Returns `batch` stamped with this producer's id, epoch and sequence number. A batch that is
+    /// already stamped, corrupt or too large is returned unchanged.
     pub(crate) fn number(self, batch: &Bytes) -> Bytes {
         let is_whole = |header: BatchHeader| header.producer_id < 0 && header.size == batch.len();
         match batch.len() <= BATCH_BYTES_MAX && BatchHeader::parse_whole(batch).is_ok_and(is_whole)
@@ -49,7 +50,8 @@ impl Producer {
     }
 }
 
-/// The numbers for each of `batches`, of which `in_flight_max` in a row may have to be sent again.
+/// Assigns a producer and sequence number to each batch. Uses enough producers that the log can
+/// deduplicate `in_flight_max` consecutive batches.
 pub(crate) fn numbers_for(
     producers: &mut Vec<Producer>,
     batches: &[Bytes],

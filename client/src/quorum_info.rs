@@ -1,4 +1,4 @@
-//! The quorum as its leader sees it, in types that outlive versions of the protocol.
+//! The leader's view of the quorum, in types that are independent of the protocol version.
 
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId, Offset};
 use quorate_wire::describe_quorum::{
@@ -9,63 +9,63 @@ use quorate_wire::describe_quorum::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QuorumInfo {
-    /// The leader.
+    /// The leader's node id.
     pub leader_id: NodeId,
-    /// Its epoch.
+    /// The current leader epoch.
     pub leader_epoch: Epoch,
     /// First offset that is not committed, if known.
     pub high_watermark: Option<Offset>,
     /// The voters.
     pub voters: Vec<ReplicaInfo>,
-    /// The voters at the end of the reassignment that is under way; none if there is none.
+    /// The target voters of the reassignment in progress, or empty if there is none.
     pub target_voters: Vec<TargetInfo>,
     /// Nodes that replicate the log and do not vote.
     pub observers: Vec<ReplicaInfo>,
 }
 
-/// One replica.
+/// The identity and replication progress of a voter or observer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaInfo {
-    /// Its node id.
+    /// The replica's node id.
     pub id: NodeId,
-    /// Its data directory; undefined if it is not known.
+    /// The id of the replica's data directory, or undefined if unknown.
     pub directory_id: DirectoryId,
-    /// End of its log (exclusive), if known.
+    /// The replica's log end offset (exclusive), if known.
     pub log_end_offset: Option<Offset>,
-    /// When it last fetched, in ms since 1970.
+    /// The time of the replica's last fetch, in Unix milliseconds.
     pub last_fetch_ms: Option<i64>,
-    /// When it last had all records of the leader, in ms since 1970.
+    /// The last time the replica was caught up with the leader, in Unix milliseconds.
     pub last_caught_up_ms: Option<i64>,
 }
 
-/// A voter that a reassignment is to have.
+/// A member of a reassignment's target voter set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TargetInfo {
-    /// Its node id.
+    /// The replica's node id.
     pub id: NodeId,
-    /// Its data directory.
+    /// The id of the replica's data directory.
     pub directory_id: DirectoryId,
-    /// What keeps it from being a voter. `None`: it is one, or can be one now.
+    /// The reason the replica cannot become a voter yet, or `None` if it is ready or already votes.
     pub waits_for: Option<TargetWait>,
-    /// End of its log (exclusive), if known.
+    /// The replica's log end offset (exclusive), if known.
     pub log_end_offset: Option<Offset>,
-    /// When it last fetched, in ms since 1970.
+    /// The time of the replica's last fetch, in Unix milliseconds.
     pub last_fetch_ms: Option<i64>,
-    /// When it last had all records of the leader, in ms since 1970.
+    /// The last time the replica was caught up with the leader, in Unix milliseconds.
     pub last_caught_up_ms: Option<i64>,
 }
 
-/// What a target of a reassignment waits for.
+/// The reason a reassignment cannot promote a replica to voter yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TargetWait {
-    /// It does not fetch from the leader.
+    /// The replica is not fetching from the leader.
     Silent,
-    /// It lacks so many records.
+    /// The replica is behind by the given number of records.
     Lagging(u64),
-    /// Its release does not support changes of voters.
+    /// The replica runs a release that does not support voter changes.
     Unsupported,
 }
 
@@ -83,7 +83,7 @@ impl QuorumInfo {
 }
 
 impl TargetInfo {
-    /// The targets of a response, each with the progress that it has as a voter or an observer.
+    /// Returns the target voters in a response, each with its replication progress.
     #[doc(hidden)]
     #[must_use]
     pub fn all_of(partition: &DescribeQuorumPartitionResponse) -> Vec<Self> {

@@ -1,4 +1,4 @@
-//! Records into batches, and out of them again.
+//! Helpers that encode and decode record batches.
 
 use crate::FetchResult;
 use bytes::Bytes;
@@ -6,11 +6,11 @@ use quorate_format::{BatchBuilder, BatchError, Decompressor, NewRecord, Record, 
 use quorate_raft::Offset;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A record batch with one record for each value, and the present time. It is committed as a whole
-/// or not at all. [`BatchBuilder`] makes records with keys, headers and other times.
+/// Builds a batch with one record per value, stamped with the current time. A batch commits
+/// atomically. Use [`BatchBuilder`] for keys, headers or custom timestamps.
 ///
 /// # Panics
-/// If there is no value.
+/// Panics if `values` is empty.
 #[must_use]
 pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
     let now_ms = unix_ms();
@@ -21,11 +21,11 @@ pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
     builder.build().into()
 }
 
-/// Calls `on_record` for each record of `fetched` from offset `from` on. Returns the offset to
-/// fetch from next.
+/// Calls `on_record` for each fetched record at or after offset `from`. Returns the next offset to
+/// fetch.
 ///
 /// # Errors
-/// If a batch is damaged. The records before it have been passed on.
+/// Fails at a corrupt batch, after delivering the records before it.
 pub fn read_records(
     fetched: &FetchResult,
     from: Offset,
@@ -35,7 +35,7 @@ pub fn read_records(
     let mut decompressor = Decompressor::new();
     for batch in batches(&fetched.records) {
         let (header, range) = batch?;
-        // Control batches are the replicas' own.
+        // Control batches are internal to the quorum.
         if !header.is_control() {
             for record in decompressor.records(&fetched.records[range])? {
                 let record = record?;
@@ -49,7 +49,7 @@ pub fn read_records(
     Ok(next)
 }
 
-#[allow(clippy::disallowed_methods)] // a program's records are made here, not in a loop
+#[allow(clippy::disallowed_methods)] // runs in the application, not on an event loop
 pub(crate) fn unix_ms() -> i64 {
     let elapsed = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -116,7 +116,7 @@ impl LeaderClient {
     }
 }
 
-/// Asks whoever leads, and stays connected to it.
+/// A blocking DescribeQuorum client that caches its connection to the leader.
 #[derive(Default)]
 #[doc(hidden)]
 pub struct LeaderClient {
@@ -124,12 +124,12 @@ pub struct LeaderClient {
     security: Option<SecuritySource>,
 }
 
-/// Gives what counts now for new connections.
+/// A callback that returns the current security settings for a new connection.
 type SecuritySource = Box<dyn Fn() -> ClientSecurity + Send + Sync>;
 
 #[doc(hidden)]
 impl LeaderClient {
-    /// Its connections are encrypted, or log in, as `security` says when they begin.
+    /// Creates a client that calls `security` to configure each new connection.
     #[must_use]
     pub fn new(security: impl Fn() -> ClientSecurity + Send + Sync + 'static) -> Self {
         Self {
@@ -138,8 +138,8 @@ impl LeaderClient {
         }
     }
 
-    /// What the node at `leader` says of the quorum; `None` if it does not respond, or leads no
-    /// more. Each step may take as long as `patience`.
+    /// Requests the quorum's state from `leader`, with the timeout `patience` for each step.
+    /// Returns `None` if the node does not respond or no longer leads.
     pub fn ask(
         &mut self,
         leader: &Endpoint,

@@ -1,16 +1,16 @@
-//! A loop for programs that have none.
+//! An async runtime for applications that do not have one.
 
 use crate::error::ClientError;
 use std::future::Future;
 
-/// Runs a client's future on a loop of its own, to its end: on tokio-uring where the host offers
-/// io_uring and the memory for it, else on plain tokio.
+/// Runs a future to completion on a new runtime. Uses tokio-uring if available, and plain tokio
+/// otherwise.
 ///
 /// # Errors
-/// `Runtime` if there is no loop to be had.
+/// Returns `Runtime` if no runtime can be created.
 ///
 /// # Panics
-/// On a thread that runs a tokio loop already. There, await the future instead.
+/// Panics if called inside a tokio runtime. Await the future there instead.
 pub fn run<F: Future>(future: F) -> Result<F::Output, ClientError> {
     match tokio_uring::Runtime::new(&tokio_uring::builder()) {
         Ok(runtime) => Ok(runtime.block_on(future)),

@@ -1,15 +1,15 @@
-//! The search for a leader, as others see it: a person who waits wants to know for whom.
+//! Progress reporting for leader discovery.
 
 use crate::error::{Address, ClientError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a client has been without a leader that responds, and what each address said meanwhile.
-/// All clones are the same search.
+/// A handle for observing leader discovery: how long it has taken, and what each address responded.
+/// Clones share the same state.
 ///
-/// Give one to [`Client::connect_searching`](crate::Client::connect_searching) and look at it from
-/// elsewhere.
+/// Pass a clone to [`ClientBuilder::search`](crate::ClientBuilder::search), and read it from
+/// another task or thread.
 #[derive(Clone, Debug, Default)]
 pub struct Search(Arc<Mutex<State>>);
 
@@ -20,13 +20,13 @@ struct State {
 }
 
 impl Search {
-    /// How long the client has searched; `None` while it has a leader.
+    /// Returns how long the current search has taken, or `None` if no search is running.
     #[must_use]
     pub fn lasts(&self) -> Option<Duration> {
         self.lock().since.map(|since| since.elapsed())
     }
 
-    /// The latest response or failure of each address, in words that include the address.
+    /// Returns one message per address, describing its latest response or failure.
     #[must_use]
     pub fn answers(&self) -> Vec<String> {
         let state = self.lock();
@@ -37,7 +37,7 @@ impl Search {
             .collect()
     }
 
-    /// The client has no session.
+    /// Records the start of a search, unless one is already running.
     pub(crate) fn begin(&self) {
         self.lock().since.get_or_insert_with(Instant::now);
     }
@@ -48,7 +48,7 @@ impl Search {
         }
     }
 
-    /// A node names another one as the leader, which may have been so once.
+    /// Records that `address` reported `leader` as the leader, which may be out of date.
     pub(crate) fn on_named(&self, address: &Address, leader: &Address) {
         self.note(address, format!("{address} names {leader} as the leader"));
     }
@@ -61,7 +61,7 @@ impl Search {
         }
     }
 
-    /// A leader did what it was asked for.
+    /// Clears the search state after a successful request.
     pub(crate) fn end(&self) {
         *self.lock() = State::default();
     }

@@ -1,5 +1,5 @@
-//! A connection to the leader and the questions that are asked on it: requests out, what the caller
-//! wants to know of the responses back. It never tries again; that is its owner's.
+//! A connection to the leader, which builds requests and interprets responses. Retries are left to
+//! the caller.
 
 use crate::error::ClientError;
 use crate::producer::Producer;
@@ -34,12 +34,13 @@ pub(crate) struct Session {
     pub(crate) successor: Successor,
     pub(crate) topic: String,
     pub(crate) topic_id: Uuid,
-    /// How long the leader may take to respond.
+    /// The response timeout.
     pub(crate) limit: Duration,
 }
 
 impl Session {
-    /// A call that the next leader can take over. This one may hold it for `wait`.
+    /// Sends a read-only request, and aborts it if a newer leader is discovered. `wait` is the
+    /// long-poll time to add to the timeout.
     pub(crate) async fn read<R: TryFrom<ApiResponse>>(
         &mut self,
         request: impl Into<ApiRequest>,
@@ -49,7 +50,8 @@ impl Session {
         self.successor.unless_found(wait, call).await
     }
 
-    /// Appends the batches that are `open`, in order, and takes them out as they are committed.
+    /// Appends the batches whose indexes are in `open`, in order, and removes each index once its
+    /// batch commits.
     pub(crate) async fn produce_all(
         &mut self,
         (batches, numbers): (&[Bytes], &[Producer]),
@@ -136,8 +138,9 @@ impl Session {
         })
     }
 
-    /// A list or a watch names the first tombstone that it needs, and its filter, in `keys`. The
-    /// result has the offset that the node's filter has reached, or -1.
+    /// Fetches records. For a list or watch, `keys` holds the offset from which tombstones are
+    /// required, and the key filter. Also returns the offset that the server has filtered up to, or
+    /// -1.
     pub(crate) async fn fetch(
         &mut self,
         from: Offset,
@@ -244,7 +247,8 @@ impl Session {
         Ok(response)
     }
 
-    /// The order that is given to a leader: an EndQuorumEpoch with its own id and epoch.
+    /// Requests a leadership transfer by sending the leader an EndQuorumEpoch with its own id and
+    /// epoch.
     pub(crate) async fn end_epoch(&mut self, successor: NodeId) -> Result<(), ClientError> {
         let api = ApiKey::EndQuorumEpoch;
         let quorum = self.describe_quorum().await?;

@@ -1,8 +1,8 @@
-//! A client's socket: tokio's, on every loop.
+//! The client's TCP socket, which is tokio's on every runtime.
 //!
-//! tokio's sockets also work on a tokio-uring loop. They are faster there than those of tokio-uring
-//! (25 us a call instead of 32), may move between threads, and leave nothing in the kernel when a
-//! call is cancelled. Nothing therefore has to know which loop it is on.
+//! Even on tokio-uring, tokio's sockets are faster than the native ones (25 us per call instead of
+//! 32). They can also move between threads, and leave no operation in the kernel when a call is
+//! cancelled.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,17 +11,17 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::{Handle, Id};
 
-/// A TCP connection. It follows its client from one loop to the next.
+/// A TCP connection that can migrate between tokio runtimes.
 pub(crate) struct Stream {
     socket: TcpStream,
-    /// The loop that watches the socket. It may have ended.
+    /// The runtime that the socket is registered with, which may have shut down.
     home: Id,
 }
 
 impl Stream {
     pub(crate) async fn connect(address: SocketAddr) -> io::Result<Self> {
         let socket = TcpStream::connect(address).await?;
-        // Requests are small and awaited: never held back for more to come.
+        // Requests are small and latency-sensitive, so disable Nagle's algorithm.
         socket.set_nodelay(true)?;
         let home = Handle::current().id();
         Ok(Self { socket, home })
@@ -32,13 +32,13 @@ impl Stream {
         self.socket.write_all(bytes).await
     }
 
-    /// Reads into the free capacity of `buffer`; 0 is the end.
+    /// Reads into the spare capacity of `buffer`. Returns 0 at the end of the stream.
     pub(crate) async fn read(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
         self.move_here()?;
         self.socket.read_buf(buffer).await
     }
 
-    /// Has the present loop watch the socket, if another one did.
+    /// Re-registers the socket with the current runtime if the runtime has changed.
     fn move_here(&mut self) -> io::Result<()> {
         let here = Handle::current().id();
         if self.home != here {

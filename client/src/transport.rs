@@ -1,7 +1,6 @@
-//! One TCP connection of a client: `Outbound` on a socket.
+//! Drives the `Outbound` state machine over a TCP socket, with optional TLS.
 //!
-//! A connection where anything failed, or whose caller was cancelled, must be dropped: bytes may be
-//! missing.
+//! A connection must be dropped after any error or cancellation, because bytes may have been lost.
 
 use crate::error::{Address, ClientError};
 use crate::lookup::Lookups;
@@ -14,10 +13,10 @@ use std::io;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Room for one read, in bytes.
+/// Size of the receive buffer.
 const RECEIVE_BYTES: usize = 64 << 10;
 
-/// All connections of a client share this.
+/// The resolver and settings shared by all of a client's connections.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     pub lookups: Lookups,
@@ -31,7 +30,7 @@ pub(crate) struct Transport {
     security: ClientSecurity,
     channel: Channel,
     protocol: Outbound,
-    /// When its login ends, if it does.
+    /// The time at which to reconnect because the SASL session is about to expire.
     ends: Option<Instant>,
     receive_buffer: Vec<u8>,
     next_correlation_id: i32,
@@ -77,17 +76,17 @@ impl Transport {
         within(limit, address, connecting).await
     }
 
-    /// Whether its login ends soon, so that another connection must follow.
+    /// Returns whether the SASL session is about to expire, so that a new connection is needed.
     pub(crate) fn has_ended(&self) -> bool {
         self.ends.is_some_and(|end| Instant::now() >= end)
     }
 
-    /// Where it goes.
+    /// Returns the server's address.
     pub(crate) fn address(&self) -> &Address {
         &self.address
     }
 
-    /// Asks and waits for the response. Nothing else may be in flight.
+    /// Sends a request and waits for the response. No other request may be in flight.
     pub(crate) async fn call<R: TryFrom<ApiResponse>>(
         &mut self,
         request: impl Into<ApiRequest>,
@@ -97,7 +96,7 @@ impl Transport {
         self.answer(limit).await
     }
 
-    /// Adds a request to what the next [`Transport::answer`] sends.
+    /// Queues a request for the next [`Transport::answer`] or flush to send.
     pub(crate) fn queue(&mut self, request: &ApiRequest) -> Result<(), ClientError> {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
@@ -109,10 +108,10 @@ impl Transport {
             })
     }
 
-    /// Sends what is queued and waits for the response to the oldest request.
+    /// Sends the queued requests and waits for the response to the oldest one.
     ///
     /// # Panics
-    /// If that request was one of another API.
+    /// Panics if `R` is not that request's response type.
     pub(crate) async fn answer<R: TryFrom<ApiResponse>>(
         &mut self,
         limit: Duration,
@@ -129,7 +128,7 @@ impl Transport {
         self.protocol.version_of(api).is_some()
     }
 
-    /// Sends what is queued.
+    /// Sends the queued requests.
     pub(crate) async fn flush(&mut self, limit: Duration) -> Result<(), ClientError> {
         let sent = tokio::time::timeout(limit, self.send()).await;
         sent.unwrap_or_else(|_| {
@@ -140,7 +139,7 @@ impl Transport {
         })
     }
 
-    /// The response to the oldest request, if it was received.
+    /// Returns the response to the oldest request, if it has arrived.
     pub(crate) fn next_response(&mut self) -> Result<Option<ApiResponse>, ClientError> {
         let next = self.protocol.next_response();
         Ok(next
@@ -168,8 +167,8 @@ impl Transport {
         }
     }
 
-    /// The clients of a node follow its trust store. A request may be on its way, so the error is
-    /// that of a broken connection.
+    /// Checks that the server is still trusted, since a node can reload its trust store. A failure
+    /// is reported as a disconnect, because a request may be in flight.
     fn check_trust(&mut self) -> Result<(), ClientError> {
         let trusted = self.security.review(&mut self.channel, &self.address.host);
         trusted.map_err(|error| self.disconnected(io::Error::other(error)))
@@ -185,7 +184,7 @@ impl Transport {
         Ok(())
     }
 
-    /// Reads once. It may be cancelled.
+    /// Reads from the socket once. This method is cancel-safe.
     pub(crate) async fn receive(&mut self) -> Result<(), ClientError> {
         self.receive_buffer.clear();
         match self.stream.read(&mut self.receive_buffer).await {
@@ -221,7 +220,7 @@ impl Transport {
     }
 }
 
-/// The two sides do not accept each other.
+/// Converts a TLS failure into a non-retriable connect error.
 fn refused(address: &Address, error: SecurityError) -> ClientError {
     ClientError::Connect {
         address: address.clone(),
@@ -243,8 +242,8 @@ async fn within<T>(
     }
 }
 
-/// Connects to the first of the host's addresses that takes the connection. Each has its part of
-/// `limit`: one that is silent must not keep the others from being tried.
+/// Tries the host's addresses in order. Each gets a share of `limit`, so that an unresponsive
+/// address cannot use up the whole timeout.
 async fn connect_any(address: &Address, lookups: &Lookups, limit: Duration) -> io::Result<Stream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     let candidates = lookups.resolve(address).await?;

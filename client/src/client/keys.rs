@@ -17,11 +17,11 @@ impl Client {
         self.call(|reply| Request::Append(batch, reply)).await
     }
 
-    /// Stores all of `writes` or none. Returns the offset of the first one. The others follow it.
+    /// Stores `writes` atomically at consecutive offsets, and returns the first offset.
     ///
     /// # Errors
-    /// [`KeyError::ConditionFailed`] names the write and the actual offset.
-    /// See also [`Self::append`].
+    /// [`KeyError::ConditionFailed`] identifies the failed write and the key's actual offset. See
+    /// also [`Self::append`].
     pub async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
         self.append(batch_of(writes)?).await
     }
@@ -29,7 +29,7 @@ impl Client {
     /// Sets the value of a key, without a condition.
     ///
     /// # Errors
-    /// As [`Self::append`].
+    /// See [`Self::append`].
     pub async fn put(
         &self,
         key: impl AsRef<[u8]>,
@@ -38,18 +38,18 @@ impl Client {
         self.write(&[Write::put(key, value)]).await
     }
 
-    /// Deletes a key, without a condition. An absent key is no error.
+    /// Deletes a key unconditionally. Succeeds even if the key does not exist.
     ///
     /// # Errors
-    /// As [`Self::append`].
+    /// See [`Self::append`].
     pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<Offset, KeyError> {
         self.write(&[Write::delete(key)]).await
     }
 
-    /// Reads a key. The result has all writes that were acknowledged before the call.
+    /// Reads a key. The result reflects all writes acknowledged before the call.
     ///
     /// # Errors
-    /// If the quorum lacks `conditions=on`, or no leader responds before the deadline.
+    /// Fails if the quorum lacks `conditions=on`, or no leader responds before the deadline.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Lookup, KeyError> {
         check_key(key.as_ref())?;
         let key = Bytes::copy_from_slice(key.as_ref());

@@ -7,19 +7,21 @@ use crate::quorum_info::{QuorumInfo, ReplicaInfo};
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::collections::BTreeSet;
 
-/// A voter may be replaced if another directory with its id has fetched so much later.
+/// A voter is suspected of having a new data directory if an observer with the same node id fetched
+/// this much more recently.
 const OUTLIVED_MS: i64 = 1_000;
 
-/// So many descriptions in a row must show that. A voter needs time to find a new leader.
+/// Number of consecutive polls that must suspect a replaced data directory before the wait fails. A
+/// voter needs time to find a new leader.
 const DOUBTS_MAX: u32 = 15;
 
-/// Follows one reassignment.
+/// Tracks the progress of a voter reassignment across quorum descriptions.
 #[doc(hidden)]
 pub struct ReassignmentWatch {
-    /// `None`: the target of the first description.
+    /// The desired voters. If `None`, they are taken from the first quorum description.
     wanted: Option<BTreeSet<NodeId>>,
     epoch: Epoch,
-    /// The end of the leader's log when it first showed the wanted voters.
+    /// The leader's log end offset when it first reported the desired voters.
     end: Option<Offset>,
     doubts: u32,
 }
@@ -34,7 +36,8 @@ impl ReassignmentWatch {
         }
     }
 
-    /// Whether the wanted voters are committed. The error says why they will not be.
+    /// Returns whether the desired voter set is committed, or an error if it can no longer be
+    /// reached.
     pub fn is_reached(&mut self, info: &QuorumInfo) -> Result<bool, String> {
         if info.leader_epoch < self.epoch {
             return Ok(false);
@@ -78,7 +81,7 @@ impl ReassignmentWatch {
     }
 }
 
-/// The ids as `--voters` takes them.
+/// Formats node ids as a comma-separated list, as `--voters` expects.
 #[doc(hidden)]
 pub fn listed(ids: impl Iterator<Item = NodeId>) -> String {
     let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
