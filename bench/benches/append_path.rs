@@ -1,8 +1,9 @@
-//! What an append costs in computing on its way in: the connection that makes a request of its
-//! bytes and bytes of its response, and the log writer that makes a group of batches. Under `cargo
-//! test` each runs once and checks its result; `cargo bench` measures.
+//! Microbenchmarks of the CPU cost of an append: decoding the request, encoding the response, and
+//! combining batches into a write group.
+//!
+//! `cargo bench` measures them. `cargo test` runs each one once and checks its result.
 
-#![allow(missing_docs)] // criterion's macros make functions without
+#![allow(missing_docs)] // criterion's macros generate undocumented functions
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
@@ -25,7 +26,7 @@ fn batch(offset: Offset) -> Bytes {
 
 const PRODUCE_VERSION: i16 = 11;
 
-/// A Produce request of one record, as it comes from a client.
+/// Encodes a Produce request with one record, as a client would send it.
 fn produce_frame() -> Vec<u8> {
     let partition = ProducePartition {
         index: 0,
@@ -58,7 +59,7 @@ fn produce_frame() -> Vec<u8> {
     out.into_bytes()
 }
 
-/// From the request's bytes to those of its response; how many these are.
+/// Decodes the request in `frame` and encodes a response. Returns the response's size in bytes.
 fn serve(connection: &mut Connection, frame: &[u8]) -> usize {
     connection.received(frame);
     let inbound = connection.next_request().expect("a good frame");
@@ -85,14 +86,14 @@ fn connection(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// A log whose disk takes no time.
+/// A log on a simulated disk whose I/O completes immediately.
 struct Log {
     writer: LogWriter<SimDisk>,
-    /// What is appended, its offsets and epoch included.
+    /// Prebuilt batches to append, already stamped with their offsets and epoch.
     batches: Vec<Bytes>,
 }
 
-/// Offsets that the prepared batches have; then the log is begun anew.
+/// The number of prebuilt batches. The log is recreated when they run out.
 const PREPARED: i64 = 1 << 15;
 
 impl Log {
@@ -109,7 +110,7 @@ impl Log {
         log
     }
 
-    /// Appends `count` batches and flushes them; the new end.
+    /// Appends and flushes `count` batches, and returns the new end offset of the log.
     fn group(&mut self, count: i64) -> Offset {
         if self.writer.appended_end().0 + count > PREPARED {
             *self = Self::new();

@@ -1,8 +1,9 @@
-//! What it costs to check the records inside a compressed batch, for each codec: with records of a
-//! usual size, and at the worst, where the batch is nothing but the smallest records there are.
-//! Under `cargo test` each runs once and checks its result; `cargo bench` measures.
+//! Microbenchmarks of validating the records in a compressed batch, for each codec. They cover
+//! typical records and the worst case, a batch full of empty records.
+//!
+//! `cargo bench` measures them. `cargo test` runs each one once and checks its result.
 
-#![allow(missing_docs)] // criterion's macros make functions without
+#![allow(missing_docs)] // criterion's macros generate undocumented functions
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use quorate_format::{
@@ -13,7 +14,7 @@ use std::io::Write;
 
 const MIB: usize = 1024 * 1024;
 
-/// Text of which half repeats itself, as metadata does.
+/// Builds a 1 MiB batch of repetitive JSON records that resemble cluster metadata.
 fn usual() -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     let mut word = 1_u32;
@@ -29,7 +30,7 @@ fn usual() -> Vec<u8> {
     builder.build()
 }
 
-/// Records without key and value.
+/// Builds a 1 MiB batch of records that have neither a key nor a value.
 fn smallest() -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     while builder.size() < MIB {
@@ -59,7 +60,7 @@ fn compress(codec: i16, bytes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The batch with its records compressed.
+/// Returns a copy of `batch` with its records compressed by `codec`.
 fn compressed(batch: &[u8], codec: i16) -> Vec<u8> {
     let records = compress(codec, &batch[BATCH_HEADER_BYTES..]);
     let mut batch = [&batch[..BATCH_HEADER_BYTES], &records].concat();

@@ -1,8 +1,9 @@
-//! What a commit costs in computing: encoding a batch, checksums, the scan of a log at recovery,
-//! and a leader's step. Under `cargo test` each runs once and checks its result; `cargo bench`
-//! measures.
+//! Microbenchmarks of batch encoding, checksums, the recovery scan, and the Raft leader's work for
+//! one commit.
+//!
+//! `cargo bench` measures them. `cargo test` runs each one once and checks its result.
 
-#![allow(missing_docs)] // criterion's macros make functions without
+#![allow(missing_docs)] // criterion's macros generate undocumented functions
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use quorate_format::{BatchBuilder, NewRecord, batches, check_produced, crc32c, stamp};
@@ -63,7 +64,7 @@ fn checksums(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// `count` batches of one record each, as they lie in a segment.
+/// Builds the contents of a segment that holds `count` single-record batches.
 fn segment(count: i64) -> Vec<u8> {
     let mut bytes = Vec::new();
     for offset in 0..count {
@@ -74,7 +75,8 @@ fn segment(count: i64) -> Vec<u8> {
     bytes
 }
 
-/// Walks a segment as recovery does: each batch whole, its checksum right, offsets without a gap.
+/// Scans a segment as recovery does, verifying checksums and that offsets are contiguous. Returns
+/// the end offset.
 fn scan(bytes: &[u8]) -> Offset {
     batches(bytes).fold(Offset(0), |expected, batch| {
         let (header, _) = batch.expect("nothing was changed");
@@ -120,7 +122,7 @@ fn config() -> Config {
     }
 }
 
-/// A leader of three voters with nothing to do, the time it stopped at, and what it last asked for.
+/// The Raft leader of a three-voter quorum, with a simulated clock and its latest outputs.
 struct Leader {
     raft: Raft,
     now: Instant,
@@ -129,7 +131,8 @@ struct Leader {
 }
 
 impl Leader {
-    /// Lets time pass, grants every vote and makes every write durable until it leads.
+    /// Creates a replica and elects it by advancing time, granting every vote and completing every
+    /// write.
     fn elected() -> Leader {
         let (now, mut out) = (Instant::default(), Outputs::new());
         let (election, log) = (ElectionState::default(), LogState::default());
@@ -182,7 +185,8 @@ impl Leader {
         }
     }
 
-    /// One commit: an append, its flush here, and the Fetch by which a follower acknowledges it.
+    /// Commits one record through an append, a local flush and a follower's Fetch. Returns the new
+    /// high watermark.
     fn commit(&mut self) -> Offset {
         let Leader { raft, now, out, .. } = self;
         out.clear();

@@ -1,7 +1,7 @@
-//! The cost of a record on its way to a follower: the tail of the log, the Fetch and its response,
-//! and the ring. Under `cargo test` each runs once and checks its result.
+//! Microbenchmarks of the replication path: the in-memory log tail, the Fetch codec, and socket I/O
+//! on the ring. `cargo test` runs each one once and checks its result.
 
-#![allow(missing_docs)] // criterion's macros make functions without
+#![allow(missing_docs)] // criterion's macros generate undocumented functions
 
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};

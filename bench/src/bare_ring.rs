@@ -1,17 +1,18 @@
-//! A bare ring that makes groups durable, with nothing computed, copied or remembered: what the log
-//! is compared with.
+//! A minimal ring that only writes and flushes buffers. It is the baseline for the log benchmarks,
+//! with no checksums, copies or bookkeeping.
 
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, Wait};
 use std::error::Error;
 
-/// User data of a write of data.
+/// The completion tag of a data write.
 pub(crate) const DATA: u64 = 1;
-/// User data of a write of a mark.
+/// The completion tag of a write of a mark (the checksum block of a write group).
 pub(crate) const MARK: u64 = 2;
-/// User data of a flush.
+/// The completion tag of a flush.
 pub(crate) const FLUSH: u64 = 3;
 
-/// The ring, and the two buffers of a group, which the kernel has while it writes them.
+/// An I/O ring with the data and mark buffers of one write group. A buffer is `None` while its
+/// write is in flight.
 pub(crate) struct BareRing {
     pub(crate) ring: Ring,
     data: Option<AlignedBuf>,
@@ -29,17 +30,17 @@ impl BareRing {
         }
     }
 
-    /// The buffer for data, until its write has ended.
+    /// Takes the data buffer. `wait_for` puts it back when its write completes.
     pub(crate) fn take_data(&mut self) -> AlignedBuf {
         self.data.take().expect("no data is being written")
     }
 
-    /// The buffer for a mark, until its write has ended.
+    /// Takes the mark buffer. `wait_for` puts it back when its write completes.
     pub(crate) fn take_mark(&mut self) -> AlignedBuf {
         self.mark.take().expect("no mark is being written")
     }
 
-    /// Waits until so many operations have ended.
+    /// Blocks until at least `count` operations have completed.
     pub(crate) fn wait_for(&mut self, count: usize) -> Result<(), Box<dyn Error>> {
         let mut ended = 0;
         while ended < count {

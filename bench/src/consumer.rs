@@ -1,4 +1,5 @@
-//! A consumer that only follows the headers of batches, so that it leaves the CPUs to the voters.
+//! A minimal consumer that parses only batch headers, so that it takes little CPU time from the
+//! voters.
 
 use crate::quorum::TOPIC;
 use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
@@ -11,9 +12,9 @@ use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
-/// In this version, a response has a fixed size before its records.
+/// The Fetch version used. In this version, the records start at a fixed position in the response.
 const VERSION: i16 = 4;
-/// The position of the partition's error in the frame, and that of its records.
+/// The byte position of the partition's error code in a response frame.
 const ERROR_AT: usize = 26 + TOPIC.len();
 const RECORDS_AT: usize = ERROR_AT + 26;
 
@@ -22,12 +23,12 @@ pub(crate) struct Consumer {
     fetch_bytes: i32,
     /// The next offset to read.
     pub(crate) next: Offset,
-    /// The longest that the leader holds a Fetch without records.
+    /// The maximum time for which the leader holds a Fetch while it has no new records.
     pub(crate) wait_ms: i32,
 }
 
 impl Consumer {
-    /// A consumer at the beginning of the log.
+    /// Connects a consumer that starts reading at offset 0.
     pub(crate) fn connect(address: &str, fetch_bytes: i32) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
@@ -78,7 +79,8 @@ impl Consumer {
         self.stream.get_mut().write_all(out.as_bytes())
     }
 
-    /// Reads the response, checks that its offsets have no gap, and returns its bytes of records.
+    /// Reads a Fetch response and checks that its offsets are contiguous. Returns the size of its
+    /// records in bytes.
     pub(crate) fn receive(&mut self) -> io::Result<usize> {
         let mut start = [0; RECORDS_AT];
         self.stream.read_exact(&mut start)?;

@@ -1,4 +1,4 @@
-//! The arguments of the comparison of `quorate-etcd` with etcd.
+//! Command-line arguments for the benchmark that compares `quorate-etcd` with etcd.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! A closed loop of calls by key, in which each client has its own key and checks each result.
+//! A closed-loop key-value workload in which each client owns one key and verifies every result.
 
 use crate::commit::Plan;
 use crate::latency::Latencies;
@@ -26,17 +26,18 @@ pub(crate) enum Call {
 
 type Load = Box<dyn Fn(Call, &Plan) -> Outcome<Latencies>>;
 
-/// Three running replicas, and their client.
+/// A running three-replica store and the function that generates its load.
 pub(crate) struct System {
     pub(crate) processes: Vec<u32>,
     pub(crate) run: Load,
-    /// The replicas end with this value.
+    /// A handle that keeps the replicas running until it is dropped.
     pub(crate) _nodes: Rc<dyn Any>,
 }
 
 /// A connection to a key-value store. A version is an offset or a revision.
 pub(crate) trait Store: Clone + 'static {
-    /// Returns the new version, or `None` if the key is not at the `expected` version.
+    /// Writes `value` and returns the key's new version, or `None` if the key is not at the
+    /// `expected` version.
     async fn store(
         &self,
         key: &Bytes,
@@ -44,7 +45,7 @@ pub(crate) trait Store: Clone + 'static {
         expected: Option<i64>,
     ) -> Outcome<Option<i64>>;
 
-    /// The version and the value of a key.
+    /// Returns the version and value of `key`, or `None` if it does not exist.
     async fn load(&self, key: &Bytes) -> Outcome<Option<(i64, Bytes)>>;
 }
 
@@ -55,7 +56,7 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> 
     LocalSet::new().block_on(&runtime, work)
 }
 
-/// A key that this process has not used yet.
+/// Returns a key that this process has not used before.
 pub(crate) fn new_key() -> String {
     static USED: AtomicU64 = AtomicU64::new(0);
     format!("key-{:08}", USED.fetch_add(1, Ordering::Relaxed))
@@ -72,7 +73,7 @@ pub(crate) async fn all<T: 'static>(
     Ok(results)
 }
 
-/// The only client of a key.
+/// A client that is the only writer of its key, and therefore knows the key's current version.
 struct Owner<S> {
     store: S,
     key: Bytes,
@@ -102,7 +103,8 @@ impl<S: Store> Owner<S> {
         Ok(())
     }
 
-    /// A server that ignores conditions would pass all other checks.
+    /// Checks that the store rejects a put with a stale version. A server that ignored conditions
+    /// would pass all other checks.
     async fn check_refusal(mut self) -> Outcome<()> {
         let outdated = Some(self.version);
         self.call(Call::ConditionalPut).await?;

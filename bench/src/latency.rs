@@ -1,12 +1,12 @@
-//! Latencies in microseconds, as every subcommand reports them.
+//! The latency histogram used by all benchmarks.
 
 use hdrhistogram::Histogram;
 use std::time::Duration;
 
-/// Longest latency that is told apart from longer ones.
+/// The upper limit of the histogram. Longer latencies are clamped.
 const LATENCY_MAX: Duration = Duration::from_secs(60);
 
-/// The one in the middle; of nothing there is none.
+/// Returns the median, or `None` if `values` is empty.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
     values.get(values.len() / 2).copied()
@@ -29,7 +29,7 @@ impl Latencies {
         self.histogram.saturating_record(nanos);
     }
 
-    /// Takes in all of another.
+    /// Merges all samples of `other` into this histogram.
     pub(crate) fn add(&mut self, other: &Latencies) {
         self.histogram
             .add(&other.histogram)
@@ -40,12 +40,13 @@ impl Latencies {
         self.histogram.len()
     }
 
-    /// The latency that `fraction` (0 to 1) of all stay within, in microseconds.
+    /// Returns the latency at quantile `fraction` (0 to 1), in microseconds.
     pub(crate) fn quantile_us(&self, fraction: f64) -> f64 {
         micros(self.histogram.value_at_quantile(fraction))
     }
 
-    /// The same, unless so few were recorded that less than one would lie above it.
+    /// Returns the latency at quantile `fraction` in microseconds, or `None` if there are too few
+    /// samples to estimate it.
     pub(crate) fn known_quantile_us(&self, fraction: f64) -> Option<f64> {
         let above = self.count() as f64 * (1.0 - fraction);
         (above >= 0.999).then(|| self.quantile_us(fraction))
@@ -56,7 +57,7 @@ impl Latencies {
     }
 }
 
-/// Rounded to a tenth: more would be noise.
+/// Converts nanoseconds to microseconds, rounded to one decimal because further digits are noise.
 fn micros(nanos: u64) -> f64 {
     (nanos as f64 / 100.0).round() / 10.0
 }

@@ -1,10 +1,12 @@
-//! The storage engine alone against a bare ring that does the same writes and flushes.
+//! The `log` benchmark, which compares the storage engine with a bare ring that issues the same
+//! writes and flushes.
 //!
-//! Engine and ring take turns in short blocks on the same thread, so that whatever else the machine
-//! does hits both; each pair of blocks gives one ratio, and the median of all pairs is reported
-//! with the interval that holds the true median in 95 of 100 runs. `shape` says what is written,
-//! `pairs` runs and compares, `raw` is the bare ring, `rolls` looks at the engine where segments
-//! end.
+//! The engine and the ring alternate in short runs (*blocks*) on one thread, so that background
+//! noise affects both. Each pair of blocks yields one ratio. The result is the median ratio with
+//! its 95% confidence interval.
+//!
+//! `shape` defines the workloads, `pairs` compares them, and `raw` is the bare ring. `rolls`
+//! measures segment rolls, and `overlap` measures writing during a flush.
 
 mod overlap;
 mod pairs;
@@ -76,17 +78,17 @@ fn rolls(text: &str) -> Result<u64, String> {
         .ok_or("an even number: segments are compared in pairs".into())
 }
 
-/// Everything that was measured.
+/// All results of the `log` benchmark.
 #[derive(Serialize)]
 struct Report {
     flush_method: &'static str,
-    /// One record of 256 bytes at a time: latency of engine over ring.
+    /// The engine's latency divided by the bare ring's, for single 256-byte records.
     latency_ratio_to_raw: Option<f64>,
-    /// Groups of 1 MiB without a pause: bytes per second of engine over ring.
+    /// The engine's bandwidth divided by the bare ring's, for back-to-back 1 MiB write groups.
     bandwidth_ratio_to_raw: Option<f64>,
     rows: Vec<Comparison>,
     rolls: Option<Rolls>,
-    /// Empty unless asked for.
+    /// The results of overlapping writes with flushes. Empty unless `--overlap` is given.
     overlap: Vec<Overlap>,
 }
 
@@ -150,7 +152,7 @@ fn print(report: &Report) {
     }
 }
 
-/// A directory of this run, gone with the value.
+/// A temporary directory that is deleted on drop.
 struct Scratch(PathBuf);
 
 impl Scratch {
@@ -167,5 +169,5 @@ impl Drop for Scratch {
     }
 }
 
-/// The engine of a row.
+/// The I/O backend used by both the storage engine and the bare ring.
 const ENGINE: Engine = Engine::Uring;

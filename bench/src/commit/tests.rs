@@ -1,4 +1,4 @@
-//! The load generator against a small server made of the same codecs.
+//! Tests of the load generator against a mock server.
 
 use super::leader::Leader;
 use super::session::Topic;
@@ -17,10 +17,11 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Responds to the n-th produce (from 0) of all connections together.
+/// A function that gives the mock server's result for the nth Produce request, counted from 0
+/// across all connections.
 type Answer = fn(i64) -> (ErrorCode, Offset);
 
-/// Serves until its clients are gone; the threads end with them.
+/// Starts a mock server that serves each connection on its own thread.
 fn start_server(response: Answer) -> Leader {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -137,7 +138,7 @@ fn offset_that_falls_ends_the_run() {
 
 #[test]
 fn offset_given_twice_is_found() {
-    // Rising on each connection, yet pairs of commits share an offset.
+    // Every two consecutive commits get the same offset, usually on different connections.
     let error = error_of(|n| (ErrorCode::NONE, Offset(n / 2)));
     assert!(
         error.contains("two commits got offset") || error.contains("although"),
@@ -145,7 +146,7 @@ fn offset_given_twice_is_found() {
     );
 }
 
-/// Does not answer for a while, once.
+/// Acknowledges every request, but stalls for 100 ms on request number 100.
 fn stall(n: i64) -> (ErrorCode, Offset) {
     if n == 100 {
         thread::sleep(Duration::from_millis(100));
@@ -167,9 +168,9 @@ fn open_loop_counts_what_a_stall_kept_from_being_asked() {
         late.filter(|latency| *latency > Duration::from_millis(40))
             .count()
     };
-    // A busy machine adds stalls of its own, but only 13 of them fit.
+    // A busy machine adds its own stalls, but at most 13 stalls of 40 ms fit in the run.
     assert!(late(None) <= 13, "a closed loop waits with the server");
     let open = late(Some(1_000.0));
-    // Sixty were due in the first sixty milliseconds of the stall.
+    // About 60 commits were due during the first 60 ms of the stall.
     assert!(open >= 50, "{open} commits were late");
 }

@@ -1,4 +1,5 @@
-//! The load whose costs are counted: commits of one client, which each consumer then reads.
+//! The workload of the `costs` benchmark: one client commits records, and every consumer reads
+//! them.
 
 use super::Arguments;
 use crate::commit::load::batch;
@@ -10,7 +11,7 @@ use std::error::Error;
 use std::net::TcpStream;
 use std::time::Instant;
 
-/// Its connections are open before the count begins.
+/// A producer and its consumers. They connect in advance, so that connection setup is not counted.
 pub(super) struct Load {
     stream: TcpStream,
     session: Session,
@@ -36,7 +37,7 @@ impl Load {
         Ok(load)
     }
 
-    /// Returns the number of commits.
+    /// Runs the load for the configured duration and returns the number of commits.
     pub(super) fn run(&mut self) -> Result<f64, Box<dyn Error>> {
         let (start, mut commits) = (Instant::now(), 0.0);
         while start.elapsed().as_secs_f64() < self.seconds {

@@ -1,5 +1,5 @@
-//! A consumer beside the load: reads the whole log from its start, again and again, at a given
-//! rate.
+//! A rate-limited background consumer that reads the log repeatedly from its start, and helpers
+//! that fill the log.
 
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec};
@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Bytes asked for at once.
+/// The maximum number of bytes requested in one Fetch.
 const FETCH_BYTES: i32 = 1 << 20;
 
 /// Size of the records that fill the log.
@@ -25,7 +25,7 @@ pub(super) struct Reader {
     thread: JoinHandle<Result<(), ClientError>>,
 }
 
-/// HOST:PORT as the client takes it.
+/// Parses `HOST:PORT` into a host and a port.
 fn split(address: &str) -> Option<(String, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     Some((host.to_owned(), port.parse().ok()?))
@@ -44,7 +44,7 @@ async fn connect(servers: &[String], topic: &str) -> Result<Client, ClientError>
         .await
 }
 
-/// Appends so many bytes, in batches of so many records.
+/// Appends at least `bytes` bytes to the log, in batches of `records` records.
 pub(crate) fn fill(
     servers: &[String],
     topic: &str,
@@ -64,7 +64,7 @@ pub(crate) fn fill(
     })?
 }
 
-/// Appends a record for each of these keys.
+/// Appends one record for each key in `keys`.
 pub(crate) fn fill_keys(
     servers: &[String],
     topic: &str,
@@ -89,7 +89,7 @@ pub(crate) fn fill_keys(
 }
 
 impl Reader {
-    /// Starts reading, at so many bytes a second at most.
+    /// Spawns a consumer thread that reads at most `bytes_per_s` bytes per second.
     pub(super) fn start(servers: &[String], topic: &str, bytes_per_s: u64) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let bytes = Arc::new(AtomicU64::new(0));
@@ -106,7 +106,7 @@ impl Reader {
         }
     }
 
-    /// Stops it. Returns how many bytes a second it read.
+    /// Stops the consumer and returns its average throughput in bytes per second.
     pub(super) fn stop(self) -> Result<f64, Box<dyn std::error::Error>> {
         let elapsed = self.started.elapsed().as_secs_f64();
         self.stop.store(true, Ordering::Relaxed);
@@ -134,13 +134,13 @@ async fn read_on(
         let total = read.fetch_add(so_far, Ordering::Relaxed) + so_far;
         let last = batches(&fetched.records).map_while(Result::ok).last();
         next = last.map_or(next, |(header, _)| header.end_offset());
-        // Always the old part of the log: what is new is in the leader's memory.
+        // Stay in the old part of the log, because the leader serves recent records from memory.
         if next >= Offset(end.0) || so_far == 0 {
             next = first;
         }
         let due = Duration::from_secs_f64(total as f64 / bytes_per_s as f64);
         if let Some(early) = due.checked_sub(start.elapsed()) {
-            // The thread has nothing else to do.
+            // Blocking is fine here, because the thread has no other work.
             thread::sleep(early);
         }
     }

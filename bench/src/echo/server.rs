@@ -1,4 +1,4 @@
-//! Responds to each Produce at once, with the next offset.
+//! A server that immediately acknowledges each Produce request with the next offset.
 
 use quorate_net::connection::{Connection, Limits};
 use quorate_raft::{ErrorCode, Offset};
@@ -13,10 +13,10 @@ use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-/// Bytes a receive takes at most.
+/// The size of each connection's receive buffer.
 const RECEIVE_BYTES: usize = 64 << 10;
 
-/// User data of the accept; connections have their index.
+/// The completion tag of the accept operation. Connections use their index as the tag.
 const ACCEPT: u64 = u64::MAX;
 
 struct Client {
@@ -31,7 +31,7 @@ struct Server {
     next_offset: i64,
 }
 
-/// Says where it listens and serves until it is killed.
+/// Prints the listening address, then serves requests until the process is killed.
 pub(crate) fn serve() -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     println!("{}", listener.local_addr()?);
@@ -68,7 +68,7 @@ impl Server {
             // The end of the stream or an error: the client is gone.
             CompletionKind::Received { .. } => {}
             CompletionKind::Sent { buf, .. } => {
-                // All of it, since a response is short.
+                // Responses are short, so the send is assumed to be complete.
                 self.clients[index].connection.recycle(buf);
                 self.clients[index].is_sending = false;
                 self.send(index);
@@ -123,7 +123,7 @@ impl Server {
     }
 }
 
-/// What a leader would respond.
+/// Builds a successful response to `request` with the given base offset.
 fn produced(request: ProduceRequest, base_offset: Offset) -> ProduceResponse {
     let topics = request.topic_data.into_iter();
     let responses = topics.map(|topic| ProduceTopicResponse {

@@ -1,4 +1,5 @@
-//! The file a member writes: prepared like a log segment, so no flush allocates.
+//! The file that a `floor` member writes. It is zero-filled like a log segment, so that flushes
+//! allocate no blocks.
 
 use quorate_ring::AlignedBuf;
 use std::error::Error;
@@ -7,10 +8,10 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-/// What each member writes per commit, in bytes.
+/// The number of bytes that each member writes per commit.
 const BLOCK_BYTES: usize = 4096;
 
-/// Blocks in the file; the writes go round.
+/// The size of the file in blocks. Writes wrap around at the end.
 const BLOCKS: u64 = 4096;
 
 /// Opens an unnamed file in `dir` for direct I/O, filled with zeros and flushed.
@@ -37,14 +38,14 @@ fn fill(dir: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// The block that carries frame `number`.
+/// Returns the disk block to write for frame `number`.
 pub(crate) fn block(number: u64) -> AlignedBuf {
     let mut block = AlignedBuf::zeroed(BLOCK_BYTES);
     block[..8].copy_from_slice(&number.to_le_bytes());
     block
 }
 
-/// Where it goes.
+/// Returns the file position of the block for frame `number`.
 pub(crate) fn position(number: u64) -> u64 {
     number % BLOCKS * BLOCK_BYTES as u64
 }

@@ -1,8 +1,8 @@
-//! Which frames are flushed by a majority.
+//! Tracks which frames a majority of the members has flushed.
 
-/// Counts flushes: member 0 is the one that counts, the others are those it forwards to.
+/// The flush progress of the local member (index 0) and its followers.
 pub(crate) struct Quorum {
-    /// Per member the highest number it has flushed.
+    /// The highest frame number that each member has flushed.
     flushed: Vec<u64>,
 }
 
@@ -21,7 +21,7 @@ impl Quorum {
         self.flushed[member]
     }
 
-    /// The highest number that more than half of the members have flushed.
+    /// Returns the highest frame number that a majority has flushed.
     pub(crate) fn committed(&self) -> u64 {
         let mut numbers = self.flushed.clone();
         numbers.sort_unstable_by(|a, b| b.cmp(a));

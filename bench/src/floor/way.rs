@@ -1,9 +1,10 @@
-//! The ways to wait and to place the four processes that the floor tries.
+//! The configurations that the `floor` benchmark tries: I/O engine, wait strategy and CPU
+//! placement.
 
 use clap::ValueEnum;
 use std::fmt;
 
-/// By what a member receives, writes and flushes.
+/// The I/O mechanism with which a member receives, writes and flushes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Engine {
     /// One thread of plain system calls.
@@ -21,7 +22,7 @@ impl fmt::Display for Engine {
     }
 }
 
-/// Processors by role; None leaves the choice to the kernel.
+/// The CPU to which each role is pinned. `None` leaves the placement to the scheduler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Placement {
     pub(crate) client: Option<usize>,
@@ -29,11 +30,11 @@ pub(crate) struct Placement {
     pub(crate) followers: Option<usize>,
 }
 
-/// One way.
+/// One combination of I/O engine, wait strategy and CPU placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Way {
     pub(crate) engine: Engine,
-    /// Whether who waits spins for a while first: the client, and members on a ring.
+    /// Whether the client and the io_uring members busy-poll while waiting.
     pub(crate) spin: bool,
     pub(crate) placement: Placement,
 }
@@ -53,7 +54,7 @@ impl fmt::Display for Way {
     }
 }
 
-/// All ways for a machine with `cpus` processors.
+/// Returns all configurations to try on a machine with `cpus` CPUs.
 pub(crate) fn all(cpus: usize) -> Vec<Way> {
     let mut ways = Vec::new();
     for placement in placements(cpus) {
@@ -70,8 +71,8 @@ pub(crate) fn all(cpus: usize) -> Vec<Way> {
     ways
 }
 
-/// Left alone, all on one, and each split of the roles over two: which processor takes the disk's
-/// interrupts is not known, so both are tried for each side.
+/// Returns the CPU placements to try: unpinned, all on one CPU, and every split over two CPUs. Each
+/// split is also mirrored, because it is unknown which CPU handles the disk's interrupts.
 fn placements(cpus: usize) -> Vec<Placement> {
     let place = |client, leader, followers| Placement {
         client,

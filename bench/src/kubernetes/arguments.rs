@@ -6,7 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::value_parser;
 use std::path::PathBuf;
 
-/// The flags that etcd gets beside its addresses and its quota, each with its reason.
+/// The tuning flags passed to etcd, each with the justification shown in the report.
 pub(crate) const ETCD_SETTINGS: [(&str, &str); 6] = [
     (
         "--heartbeat-interval=100",
@@ -90,7 +90,8 @@ pub(crate) struct Given {
     pub(crate) key: Option<String>,
 }
 
-/// The flags that describe the volumes would have no effect without them.
+/// Makes `flag` require `--on-volumes` if it configures the volumes, because it would otherwise
+/// have no effect.
 fn needing_volumes(flag: clap::Arg) -> clap::Arg {
     match flag.get_id().as_str() {
         "round_trip_us" | "volume" | "request_us" | "flush_us" | "requests_per_s" | "mb_per_s" => {

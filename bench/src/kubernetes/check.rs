@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-/// A write, or its event.
+/// The identity of a change to a key, used to match a write with its watch event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) revision: i64,
@@ -40,7 +40,8 @@ impl Seen {
         self.0.last().map_or(0, |(change, _)| change.revision)
     }
 
-    /// A revision may have several events: a lease deletes all its keys at once.
+    /// Checks that events arrived in revision order and without duplicates. Events may share a
+    /// revision, because an expiring lease deletes all its keys at once.
     pub(super) fn check_order(&self) -> Result<(), Fault> {
         let (mut last, mut subjects) = (0, HashSet::new());
         for (index, (change, _)) in self.0.iter().enumerate() {
@@ -62,7 +63,7 @@ impl Seen {
         Ok(())
     }
 
-    /// When the event of a write arrived. The events must be in order.
+    /// Returns the arrival time of the event for `write`. The events must be in revision order.
     pub(super) fn arrival(&self, write: Change) -> Result<Duration, Fault> {
         let is_earlier = |(change, _): &(Change, Duration)| change.revision < write.revision;
         match self.0.get(self.0.partition_point(is_earlier)) {
@@ -80,7 +81,7 @@ mod tests {
         Change::new(revision, b"key", false)
     }
 
-    /// The writes 2, 3 and 5 were acknowledged.
+    /// Checks `events` against acknowledged writes at revisions 2, 3 and 5.
     fn check(events: &[Change]) -> Result<(), Fault> {
         let seen = Seen(events.iter().map(|one| (*one, Duration::ZERO)).collect());
         seen.check_order()?;

@@ -2,21 +2,24 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A step holds if the p99 of its writes is lower.
+/// The p99 write latency below which a cluster size counts as supported.
 pub(crate) const GOAL_MS: f64 = 100.0;
 
-/// The generator keeps its schedule if the p99 of its delays is lower.
+/// The p99 scheduling delay at which the load generator counts as falling behind.
 pub(crate) const LATE_MS: f64 = 20.0;
 
-/// Times without `all` end at the leader's kill. A figure is absent if the run did not reach it.
+/// The results of one run. A field is `None` if the run ended before it was measured.
+///
+/// Write, read and watch latencies cover the time before the leader is killed. Fields with `all` in
+/// their name also cover the time after it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Figures {
     pub(crate) system: String,
     pub(crate) nodes: u32,
-    /// The keys and values that were loaded.
+    /// The total size of the keys and values stored before the run.
     pub(crate) live_mb: Option<f64>,
     pub(crate) load_s: Option<f64>,
-    /// Acknowledged writes, with those of the warm-up.
+    /// The number of acknowledged writes, including the warm-up.
     pub(crate) writes: u64,
     pub(crate) writes_per_s: Option<f64>,
     pub(crate) write_p50_ms: Option<f64>,
@@ -32,11 +35,11 @@ pub(crate) struct Figures {
     pub(crate) watch_max_all_ms: Option<f64>,
     pub(crate) pause_ms: Option<f64>,
     pub(crate) pause_all_ms: Option<f64>,
-    /// Attempts that failed.
+    /// The number of failed attempts, including those that were retried successfully.
     pub(crate) errors: u64,
-    /// Calls that never succeeded.
+    /// The number of calls that never succeeded.
     pub(crate) abandoned: u64,
-    /// Events that were matched with an acknowledged write, in all watches.
+    /// The number of watch events that matched an acknowledged write, summed over all watches.
     pub(crate) events: u64,
     pub(crate) resumed_watches: u64,
     pub(crate) compacts: u32,
@@ -45,18 +48,19 @@ pub(crate) struct Figures {
     pub(crate) backup_mb: Option<f64>,
     pub(crate) backup_s: Option<f64>,
     pub(crate) replace_s: Option<f64>,
-    /// The largest resident size of a member, and the same without the pages of files.
+    /// The peak resident memory of any member. `anonymous_mib` excludes file-backed pages.
     pub(crate) memory_mib: Option<f64>,
     pub(crate) anonymous_mib: Option<f64>,
-    /// The bytes that a member's disk got for each byte of keys and values.
+    /// The write amplification: bytes written to a member's disk per byte of keys and values.
     pub(crate) disk_ratio: Option<f64>,
-    /// How long after its planned time the generator started a call.
+    /// The p99 delay between the scheduled and the actual start of a call.
     pub(crate) late_p99_ms: Option<f64>,
     pub(crate) generator_cpu_percent: Option<f64>,
     pub(crate) failure: Option<String>,
 }
 
-/// A figure with about three digits.
+/// Formats a number with one decimal place if it is below 100, and with none otherwise. `None`
+/// becomes "-".
 pub(crate) fn shown(figure: Option<f64>) -> String {
     match figure {
         None => "-".to_owned(),
@@ -75,7 +79,7 @@ impl Figures {
         self.late_p99_ms.is_some_and(|p99| p99 >= LATE_MS)
     }
 
-    /// The name and the text of each figure.
+    /// Returns the results as pairs of a label and a formatted value.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
         let all = |figures: &[Option<f64>]| match figures.iter().all(Option::is_none) {
             true => shown(None),

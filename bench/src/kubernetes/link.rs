@@ -14,10 +14,12 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-/// A member that is starting accepts connections, but does not respond.
+/// The timeout for connecting and reading a member's status. A member that is still starting
+/// accepts connections but does not respond.
 const GREETING_LIMIT: Duration = Duration::from_secs(3);
 
-/// Longer than the time after which both servers fail a call themselves.
+/// The timeout of one attempt. It exceeds the server-side request timeouts of etcd and
+/// `quorate-etcd`.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 const CALL_LIMIT: Duration = Duration::from_secs(40);
 
@@ -30,7 +32,7 @@ pub(super) struct Endpoints {
     pub(super) tls: Files,
 }
 
-/// Connects to a member that responds.
+/// Connects to `url` and requests the member's status, to verify that it responds.
 pub(super) async fn greet(url: &str, tls: &Files) -> Result<(Client, StatusResponse)> {
     let greeting = timeout(GREETING_LIMIT, async {
         let client = Client::connect(url, tls).await?;
@@ -42,12 +44,13 @@ pub(super) async fn greet(url: &str, tls: &Files) -> Result<(Client, StatusRespo
     greeted.map_err(|error| Error::new(error.code, format!("{url}: {error}")))
 }
 
-/// The member that responded, as its own status names it.
+/// Returns the ID of the member that sent `status`.
 pub(super) fn member_id(status: &StatusResponse) -> u64 {
     status.header.as_ref().map_or(0, |header| header.member_id)
 }
 
-/// The end of the range of all keys with this prefix. No byte of UTF-8 is 255.
+/// Returns the exclusive end of the key range for `prefix`. Incrementing the last byte cannot
+/// overflow, because UTF-8 never contains 255.
 pub(super) fn end_of(prefix: &str) -> Bytes {
     let mut end = prefix.as_bytes().to_vec();
     match end.last_mut() {
@@ -66,7 +69,7 @@ pub(super) fn range_of(prefix: &str) -> RangeRequest {
 }
 
 impl Endpoints {
-    /// The index of the endpoint that leads.
+    /// Returns the index of the leader's endpoint, if there is a leader.
     pub(super) async fn leader(&self) -> Option<usize> {
         for (index, url) in self.urls.iter().enumerate() {
             if let Ok((_, status)) = greet(url, &self.tls).await
@@ -85,7 +88,7 @@ pub(super) struct Link {
     next: Cell<usize>,
     client: Mutex<Option<Rc<Client>>>,
     pub(super) attempt_limit: Duration,
-    /// Failed attempts.
+    /// The number of failed attempts on this connection.
     pub(super) errors: Cell<u64>,
 }
 
@@ -111,7 +114,8 @@ impl Link {
         Ok(Rc::clone(current.insert(Rc::new(client))))
     }
 
-    /// Gives up the connection, unless the server itself has sent the error.
+    /// Drops the connection after a failed call, unless `error` is a regular response from the
+    /// server.
     pub(super) async fn note(&self, client: &Rc<Client>, error: &Error) {
         if !error.text.starts_with("etcdserver: ") {
             let mut current = self.client.lock().await;
@@ -145,7 +149,7 @@ impl Link {
         }
     }
 
-    /// The number of keys with this prefix, and the store's revision.
+    /// Returns the number of keys under `prefix` and the store's current revision.
     pub(super) async fn count(&self, prefix: &str) -> Result<(i64, i64)> {
         let request = RangeRequest {
             count_only: true,
@@ -156,7 +160,7 @@ impl Link {
     }
 }
 
-/// Another attempt would fail too.
+/// Returns whether `error` is not worth retrying.
 fn is_final(error: &Error) -> bool {
     let codes = [
         INVALID_ARGUMENT,

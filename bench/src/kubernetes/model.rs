@@ -1,20 +1,21 @@
-//! The objects and the rates of a Kubernetes cluster, by the number of its nodes.
+//! A model of the object counts and request rates of a Kubernetes cluster, as a function of its
+//! node count.
 
 use clap::{Args, FromArgMatches, value_parser};
 
-/// Kubernetes' own intervals, in seconds.
+/// The interval at which a Kubernetes node renews its lease, in seconds.
 const LEASE_EVERY: f64 = 10.0;
 const STATUS_EVERY: f64 = 300.0;
 const COUNT_EVERY: f64 = 60.0;
 
-/// The sizes that kube-apiserver 1.34 writes.
+/// The size of a Lease object. This and the event size are those written by kube-apiserver 1.34.
 const LEASE_BYTES: u32 = 534;
 const EVENT_BYTES: u32 = 680;
 
 /// The mean length of a key.
 pub(crate) const KEY_BYTES: f64 = 60.0;
 
-/// The Txns that remove a pod: two updates and the delete.
+/// The number of transactions that remove a pod: two updates and a delete.
 pub(crate) const REMOVING_TXNS: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub(crate) enum Kind {
 impl Kind {
     pub(crate) const ALL: [Self; 4] = [Self::Lease, Self::Node, Self::Pod, Self::Event];
 
-    /// Its part of a key.
+    /// Returns the resource name that appears in keys of this kind.
     pub(crate) fn name(self) -> &'static str {
         ["leases", "minions", "pods", "events"][self as usize]
     }
@@ -88,7 +89,7 @@ impl Default for Model {
     }
 }
 
-/// The things that happen at a fixed rate.
+/// A type of request that the model generates at a fixed rate.
 #[derive(Clone, Copy)]
 pub(crate) enum Source {
     Lease,
@@ -114,7 +115,7 @@ impl Source {
     ];
 }
 
-/// The model at one size.
+/// The workload model applied to a specific number of nodes.
 #[derive(Clone)]
 pub(crate) struct Load {
     pub(crate) model: Model,
@@ -122,7 +123,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// In a second.
+    /// Returns how many times per second `source` fires.
     pub(crate) fn rate(&self, source: Source) -> f64 {
         let (model, nodes) = (&self.model, f64::from(self.nodes));
         let replaced = nodes * f64::from(model.churn_per_hour) / 3600.0;
@@ -140,7 +141,8 @@ impl Load {
         }
     }
 
-    /// The Txns that remove a pod, and that create, bind and patch the next one.
+    /// Returns the number of transactions needed to remove a pod and to create, bind and patch its
+    /// replacement.
     pub(crate) fn replacing_txns(&self) -> u32 {
         REMOVING_TXNS + 2 + u32::from(self.model.patches)
     }
@@ -162,7 +164,7 @@ impl Load {
         self.rate(Source::Get) + self.rate(Source::CachedList) + self.rate(Source::Count)
     }
 
-    /// The live objects.
+    /// Returns the number of live objects of `kind`.
     pub(crate) fn count(&self, kind: Kind) -> u64 {
         let (model, nodes) = (&self.model, u64::from(self.nodes));
         match kind {
@@ -178,23 +180,25 @@ impl Load {
         sizes[kind as usize].div_ceil(model.shrink) as usize
     }
 
-    /// The values of the live objects, with `extra` bytes for each.
+    /// Returns the total size of all live values, plus `extra` bytes per object.
     pub(crate) fn live_bytes(&self, extra: f64) -> f64 {
         self.sum(|kind| self.count(kind) as f64 * (self.value_bytes(kind) as f64 + extra))
     }
 
-    /// The values that are written in a second, with `extra` bytes for each.
+    /// Returns the value bytes written per second, plus `extra` bytes per put.
     pub(crate) fn bytes_per_s(&self, extra: f64) -> f64 {
         self.sum(|kind| self.puts_per_s(kind) * (self.value_bytes(kind) as f64 + extra))
     }
 
-    /// The values that all watches get in a second. Each change comes with the previous value.
+    /// Returns the value bytes sent to all watches per second. Each event also carries the previous
+    /// value.
     pub(crate) fn watched_bytes_per_s(&self) -> f64 {
         let events = self.puts_per_s(Kind::Event) * self.value_bytes(Kind::Event) as f64;
         2.0 * (self.bytes_per_s(0.0) - events) * f64::from(self.model.api_servers)
     }
 
-    /// The part of `quorate-etcd`'s quota that the live objects and this much history use.
+    /// Estimates the `quorate-etcd` quota needed for the live objects and `history_seconds` of
+    /// history.
     pub(crate) fn quota_bytes(&self, history_seconds: f64) -> f64 {
         let extra = KEY_BYTES + 256.0;
         self.live_bytes(extra) + history_seconds * self.bytes_per_s(extra)

@@ -1,4 +1,4 @@
-//! The live objects: their keys and revisions, how they get into the store, and how they leave it.
+//! Creates, tracks and deletes the live objects of the modelled cluster.
 
 use super::link::{Endpoints, Link, end_of};
 use super::model::{Kind, Load};
@@ -14,38 +14,40 @@ use std::ops::Range;
 use std::rc::Rc;
 use tokio::task::JoinSet;
 
-/// An API server takes a new lease after this many events, or this time.
+/// The number of events that an API server attaches to one lease before it requests a new one.
 pub(super) const LEASE_EVENTS: u64 = 1000;
 pub(super) const LEASE_REUSE_S: u64 = 60;
 
-/// etcd keeps its last 5,000 requests in memory, so larger Txns would take gigabytes there.
+/// The target size of a transaction during the initial load. etcd keeps its last 5,000 requests in
+/// memory, so larger ones would cost it gigabytes.
 const TXN_BYTES: usize = 100_000;
 const TXN_PUTS: usize = 128;
 const TXNS_IN_FLIGHT: usize = 64;
 
-/// No value is larger.
+/// The maximum size of an object's value.
 const VALUE_BYTES_MAX: u64 = 1_000_000;
 
 #[derive(Clone, Copy)]
 pub(super) struct Pod {
     pub(super) number: u64,
-    /// 0 if the pod does not exist.
+    /// The revision of the pod's last write, or 0 if the pod does not exist.
     pub(super) revision: i64,
 }
 
 pub(super) struct Objects {
     pub(super) prefix: String,
     noise: Bytes,
-    /// The revisions of the nodes' leases and of the nodes, by their numbers.
+    /// The current revisions of the Lease and Node objects, indexed by kind and then by node
+    /// number.
     pub(super) revisions: RefCell<[Vec<i64>; 2]>,
-    /// The oldest first. A pod is not here while it is replaced.
+    /// The live pods, oldest first, excluding those that are being replaced.
     pub(super) pods: RefCell<VecDeque<Pod>>,
-    /// The first unused number of each kind.
+    /// The next unused object number for each kind.
     numbers: [Cell<u64>; 4],
     leases: RefCell<Vec<i64>>,
 }
 
-/// Spreads neighbouring numbers over all keys. No two numbers have the same result.
+/// Hashes `number` without collisions, so that consecutive objects are spread over the key space.
 fn scatter(number: u64) -> u64 {
     let product = (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     product ^ (product >> 32)
@@ -102,7 +104,7 @@ impl Objects {
         Ok(lease.id)
     }
 
-    /// Adds the objects that the store lacks for this load.
+    /// Creates objects until the store holds as many as `load` requires.
     pub(super) async fn grow(self: &Rc<Self>, endpoints: &Endpoints, load: &Load) -> Outcome<()> {
         let leader = endpoints.leader().await.unwrap_or(0);
         let links = [(); 4].map(|()| Rc::new(Link::new(endpoints, leader)));
@@ -128,7 +130,8 @@ impl Objects {
                 {
                     done??;
                 }
-                // The events expire one lease after the other, as if they had been written so.
+                // Stagger the TTLs, so that the events expire as if they had been written over
+                // time.
                 let lifetime = u64::from(load.model.event_seconds) * (first - numbers.start);
                 let ttl = LEASE_REUSE_S + lifetime / (numbers.end - numbers.start);
                 let own = Vec::from_iter(first..numbers.end.min(first + in_task));

@@ -1,6 +1,6 @@
-//! The raw times of a run, and the figures that follow from them.
+//! The raw timings of a run, and the statistics computed from them.
 //!
-//! All times count from the start of the run.
+//! All times are relative to the start of the run.
 
 use super::check::{Change, Seen};
 use super::figures::Figures;
@@ -8,10 +8,10 @@ use super::model::Kind;
 use crate::latency::Latencies;
 use std::time::Duration;
 
-/// The figures leave out calls that were planned earlier.
+/// The warm-up period. Calls scheduled within it are excluded from the latency statistics.
 pub(super) const WARM_UP: Duration = Duration::from_secs(1);
 
-/// From the planned time of a call to its response, or to its event.
+/// The interval from a call's scheduled start to its response or watch event.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub(super) planned: Duration,
@@ -32,26 +32,26 @@ pub(super) struct Watch {
 
 #[derive(Default)]
 pub(super) struct Record {
-    /// In the order of their responses.
+    /// The timings of all writes, in order of completion.
     pub(super) writes: Vec<Span>,
     pub(super) reads: Vec<Span>,
-    /// From the planned time of a call until the generator started it.
+    /// The delays between the scheduled and the actual start of each call.
     pub(super) starts: Vec<Span>,
     /// The acknowledged writes of each kind, with their planned times.
     pub(super) changes: [Vec<(Change, Duration)>; 4],
     pub(super) watches: Vec<Watch>,
-    /// Filled by [`Self::check_watches`].
+    /// The delays from each write to its watch events, computed by [`Self::check_watches`].
     pub(super) deliveries: Vec<Span>,
     pub(super) written_bytes: u64,
     pub(super) abandoned: u64,
     pub(super) resumed_watches: u64,
     pub(super) phases: Vec<(Duration, &'static str)>,
     pub(super) killed_at: Option<Duration>,
-    /// The resident and the anonymous MiB of the largest member.
+    /// Timestamped samples of the largest member's resident and anonymous memory, in MiB.
     pub(super) memory: Vec<(Duration, [f64; 2])>,
 }
 
-/// The p50, the p99 and the maximum, in ms.
+/// Returns the p50, p99 and maximum duration of `spans`, in milliseconds.
 pub(super) fn spread<'a>(spans: impl IntoIterator<Item = &'a Span>) -> [Option<f64>; 3] {
     let (mut latencies, mut max) = (Latencies::new(), Duration::ZERO);
     for span in spans {
@@ -63,9 +63,11 @@ pub(super) fn spread<'a>(spans: impl IntoIterator<Item = &'a Span>) -> [Option<f
     [p50, p99, max].map(|us| (latencies.count() > 0).then_some(us.min(max).round() / 1e3))
 }
 
-/// The longest time in which a write was due and none was acknowledged, in ms.
+/// Returns the longest interval in which a write was pending and none was acknowledged, in
+/// milliseconds.
 ///
-/// After the `end` of the load, a single slow write would look like a pause.
+/// Time after `end`, when the load stopped, is ignored because a single slow write would then look
+/// like a pause.
 fn longest_pause(writes: &[Span], end: Duration) -> Option<f64> {
     let (mut due, mut longest) = (Duration::MAX, None);
     for pair in writes.windows(2).rev() {
@@ -79,7 +81,7 @@ fn longest_pause(writes: &[Span], end: Duration) -> Option<f64> {
 }
 
 impl Record {
-    /// The highest acknowledged revision of each kind.
+    /// Returns the highest acknowledged revision for each object kind.
     pub(super) fn acknowledged(&self) -> [i64; 4] {
         self.changes.each_ref().map(|changes| {
             let revisions = changes.iter().map(|(change, _)| change.revision);
@@ -87,7 +89,8 @@ impl Record {
         })
     }
 
-    /// Finds the event of each write in each watch, as far as that watch has come.
+    /// Checks that each watch delivered all acknowledged writes up to its last revision, and
+    /// records the delivery delays.
     pub(super) fn check_watches(&mut self) -> Result<(), String> {
         for watch in &self.watches {
             let named = |fault| format!("{} {fault}", watch.name());
@@ -102,7 +105,7 @@ impl Record {
         Ok(())
     }
 
-    /// The load has stopped at `end`.
+    /// Computes the run's statistics into `figures`. `end` is the time at which the load stopped.
     pub(super) fn fill(&self, figures: &mut Figures, end: Duration) {
         let kill = self.killed_at.unwrap_or(Duration::MAX);
         let is_warm = |span: &&Span| span.planned >= WARM_UP;

@@ -1,4 +1,5 @@
-//! The calls of the API servers, each at its planned time, whether earlier ones have ended or not.
+//! The open-loop traffic of the simulated API servers. Each call starts on schedule, even if
+//! earlier calls are still outstanding.
 
 use super::check::Change;
 use super::figures::GOAL_MS;
@@ -20,10 +21,11 @@ use tokio::time::sleep_until;
 /// The time between two Txns of the same pod.
 const POD_STEP: Duration = Duration::from_millis(100);
 
-/// No key has this revision, because it is that of an empty store.
+/// A revision that makes every comparison fail. It is the revision of an empty store, so no key has
+/// it.
 const STALE_REVISION: i64 = 1;
 
-/// The lease that takes new events.
+/// The etcd lease to which new Kubernetes events are attached.
 #[derive(Default)]
 struct EventLease {
     id: i64,
@@ -34,14 +36,15 @@ struct EventLease {
 pub(super) struct Traffic {
     pub(super) load: Load,
     pub(super) objects: Rc<Objects>,
-    /// Each API server has a connection for each kind, and a last one for its idle watches.
+    /// The connections of each API server: one per object kind, and one for idle watches.
     pub(super) servers: Vec<[Link; 5]>,
     pub(super) record: RefCell<Record>,
-    /// Watches need no event up to this revision.
+    /// The latest compaction revision, initially the revision at the start of the run. Watches
+    /// start after it.
     pub(super) compacted: Cell<i64>,
-    /// The calls that are due and have no response yet.
+    /// The number of calls awaiting a response.
     pub(super) waiting: Cell<u64>,
-    /// The writes that missed the goal.
+    /// The number of writes that missed the latency goal.
     pub(super) slow: Cell<u64>,
     pub(super) is_stopped: Cell<bool>,
     /// The error of the first call that was abandoned.
@@ -94,7 +97,8 @@ impl Traffic {
         links.map(|link| link.errors.get()).sum()
     }
 
-    /// Sends until it is stopped, and then waits for the responses.
+    /// Starts calls on schedule until `is_stopped` is set, then waits for the outstanding
+    /// responses.
     pub(super) async fn send(self: Rc<Self>) {
         let rates = Source::ALL.map(|source| self.load.rate(source));
         let (mut sent, mut calls) = ([0_u64; Source::ALL.len()], JoinSet::new());
@@ -151,7 +155,7 @@ impl Traffic {
         }
     }
 
-    /// Counts a call while it waits, and if it fails.
+    /// Awaits `call` while counting it as outstanding, and records it as abandoned if it fails.
     async fn track<T>(&self, call: impl Future<Output = Result<T>>) -> Option<T> {
         self.waiting.set(self.waiting.get() + 1);
         let result = call.await;
@@ -253,7 +257,8 @@ impl Traffic {
         Error::new(UNKNOWN, "a Txn with a stale revision has succeeded").unless(!response.succeeded)
     }
 
-    /// Puts or deletes the key of `put`, and returns its revision afterwards.
+    /// Puts or deletes a key with compare-and-swap, retrying on conflicts. Returns the key's new
+    /// revision, or 0 after a delete.
     async fn write(
         &self,
         link: &Link,
@@ -297,7 +302,8 @@ impl Traffic {
     }
 }
 
-/// The Txn of an API server. Only a create does not read the key when its compare fails.
+/// Builds the compare-and-swap transaction that an API server sends. If the comparison fails, the
+/// transaction reads the key, except when creating it.
 fn guarded(put: &PutRequest, is_delete: bool, revision: i64) -> TxnRequest {
     let key = || put.key.clone();
     let delete = DeleteRequest {

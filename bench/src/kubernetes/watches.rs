@@ -23,13 +23,13 @@ struct Watcher {
     server: usize,
     link: usize,
     prefix: String,
-    /// Its place in the record. An idle watch has none.
+    /// The index of this watch in `Record::watches`, or `None` for an idle watch.
     index: Option<usize>,
-    /// The watch needs no event up to this revision.
+    /// The revision after which the watch resumes when it reconnects.
     passed: i64,
 }
 
-/// The watches end with the returned tasks.
+/// Starts the watches of all API servers. Dropping the returned tasks stops them.
 pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
     let (mut tasks, objects) = (JoinSet::new(), &traffic.objects);
     for server in 0..traffic.servers.len() {
@@ -61,7 +61,7 @@ pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
     tasks
 }
 
-/// Waits until each watch has reached the writes that are acknowledged by now.
+/// Waits up to `limit` for every watch to deliver the writes acknowledged so far.
 pub(super) async fn catch_up(
     traffic: &Traffic,
     limit: Duration,
@@ -100,7 +100,7 @@ impl Watcher {
         }
     }
 
-    /// Reads one stream to its end.
+    /// Opens a watch stream and records its events until the stream ends.
     async fn read(&mut self, client: &Client) -> Result<()> {
         let traffic = &self.traffic;
         let is_resumed = self.passed != 0 && self.index.is_some();
@@ -120,7 +120,7 @@ impl Watcher {
         stream.send(&request, false);
         while let Some(response) = stream.next::<WatchResponse>().await? {
             if response.canceled {
-                // The check names the events that a compaction has taken from this watch.
+                // Skip the compacted revisions. The final check reports any events that were lost.
                 self.passed = self.passed.max(response.compact_revision - 1);
                 break;
             }

@@ -1,4 +1,5 @@
-//! A counter on `quorate-engine`. It takes the same lines as the programs in `bench/libraries`.
+//! A replicated counter on `quorate-engine`. It accepts the same stdin commands as the binaries in
+//! `bench/libraries`.
 
 use crate::key_calls::{Outcome, all, block_on};
 use crate::latency::Latencies;

@@ -1,9 +1,9 @@
-//! Whether the write of a group should overlap the flush of the one before: bare rings doing both,
-//! block by block in turn. The engine does so with full groups only.
+//! Measures on a bare ring whether a write group should be written while the previous one is being
+//! flushed. The storage engine does this only for full groups.
 //!
-//! Overlapping makes more groups a second and each of them slower. What a commit sees is how long
-//! it waits for the next group to start and then for that group: half the distance between two
-//! groups on average, and the latency of one.
+//! Overlapping completes more groups per second, but makes each one slower. A commit first waits
+//! for the next group to start and then for that group to become durable. Its expected latency is
+//! therefore half the interval between groups plus the latency of one group.
 
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
 use serde::Serialize;
@@ -22,20 +22,21 @@ const DATA: u64 = 1;
 const MARK: u64 = 2;
 const FLUSH: u64 = 3;
 
-/// One size of group. Times in microseconds.
+/// The results of serial and overlapped writing for one write group size.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Overlap {
     group_bytes: u64,
     serial_groups_per_s: f64,
     serial_p50_us: f64,
-    /// What a commit sees under load: half the distance of two groups and the latency of one.
+    /// The estimated commit latency without overlap: half the interval between write groups plus
+    /// the latency of one group.
     serial_commit_us: f64,
     overlapped_groups_per_s: f64,
     overlapped_p50_us: f64,
     overlapped_commit_us: f64,
 }
 
-/// Compares for some sizes.
+/// Compares serial and overlapped writing for write groups of 4 KiB, 64 KiB and 1 MiB.
 pub(crate) fn measure(
     blocks: usize,
     groups: usize,
@@ -72,7 +73,7 @@ fn one_size(
     })
 }
 
-/// What one way of doing it took.
+/// The timings of either the serial or the overlapped runs.
 #[derive(Default)]
 struct Way {
     times: Vec<Duration>,
@@ -99,7 +100,7 @@ impl Way {
 struct Disk {
     ring: Ring,
     file: Arc<OwnedFd>,
-    /// At home: the group's data and its mark.
+    /// The data buffer, or `None` while its write is in flight.
     data: Option<AlignedBuf>,
     mark: Option<AlignedBuf>,
     bytes: u64,
@@ -130,7 +131,7 @@ impl Disk {
         })
     }
 
-    /// Starts both writes of the next group.
+    /// Submits the data write and the mark write of the next write group.
     fn write(&mut self) -> Result<(), Box<dyn Error>> {
         let data_bytes = FILE_BYTES - 4 * BLOCK;
         if self.position + self.bytes > data_bytes {
@@ -138,7 +139,7 @@ impl Disk {
         }
         let data = self.data.take().ok_or("two groups are written together")?;
         let mark = self.mark.take().ok_or("two groups are written together")?;
-        // Overlapping takes a third slot: two marks may be not durable yet.
+        // Overlapping needs a third slot, because two marks can be unflushed at once.
         let mark_at = data_bytes + self.groups % 3 * BLOCK;
         self.ring
             .write(&self.file, self.position, data, DATA, false);
@@ -148,8 +149,9 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes and flushes `groups` groups without a pause. With `overlaps`, a group is written
-    /// while the one before is flushed; never two are written together, or flushed.
+    /// Writes and flushes `groups` write groups back to back. With `overlaps`, each is written
+    /// while the previous one is flushed. At most one group is being written and one flushed at any
+    /// time.
     fn block(
         &mut self,
         groups: usize,

@@ -1,4 +1,4 @@
-//! One row: blocks of groups by the engine and by the bare ring in turn, and what the pairs say.
+//! Compares the storage engine with the bare ring for one workload, in alternating blocks.
 
 use super::raw::Raw;
 use super::shape::Shape;
@@ -15,36 +15,37 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Groups that wait while one is on its way, in rows without a pause.
+/// The number of write groups kept queued behind the one in flight, in bandwidth workloads.
 const GROUPS_AHEAD: i64 = 2;
 
-/// What a row came to. Times in microseconds.
+/// The results of the storage engine and the bare ring for one workload.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Comparison {
     pub(crate) shape: String,
-    /// Bytes of batches in a group.
+    /// The total size of the batches in one write group.
     group_bytes: u64,
     pairs: usize,
     engine_p50_us: f64,
     engine_p99_us: f64,
     raw_p50_us: f64,
     raw_p99_us: f64,
-    /// Engine over ring: of latency, and without a pause of bandwidth. The median of the pairs.
+    /// The median ratio of engine to bare ring. It compares bandwidth for back-to-back workloads,
+    /// and latency otherwise.
     pub(crate) ratio: f64,
-    /// The true median lies in here, 95 times in 100.
+    /// The lower bound of the 95% confidence interval of `ratio`.
     ratio_low: f64,
     ratio_high: f64,
-    /// System calls of the engine's ring per group.
+    /// The engine's `io_uring_enter` calls per write group.
     enters_per_group: f64,
-    /// The ratio of each block of the engine to its block before.
+    /// The median ratio between consecutive runs of the engine, which shows the noise.
     control: Option<f64>,
 }
 
-/// One side's blocks.
+/// The timings collected for either the engine or the bare ring.
 #[derive(Default)]
 struct Side {
     all: Option<Latencies>,
-    /// Of each block: the median group, and all of it.
+    /// The median write group latency of each run.
     medians: Vec<Duration>,
     totals: Vec<Duration>,
 }
@@ -65,7 +66,7 @@ impl Side {
     }
 }
 
-/// Measures one row in `dir`.
+/// Measures the workload `shape` on the engine and on the bare ring, with files in `dir`.
 pub(crate) fn compare(
     shape: &Shape,
     arguments: &Arguments,
@@ -80,10 +81,10 @@ pub(crate) fn compare(
         shape.records, shape.record_bytes, shape.is_busy
     ));
     let mut config = LogConfig::new(log_dir.clone(), [1; 16]);
-    // No segment ends while it is measured: that is another row.
+    // Avoid segment rolls, which are measured separately.
     config.segment_bytes = (blocks * block as u64 * group_bytes + (8 << 20)).min(1 << 30);
     config.group_bytes_max = (group_bytes as usize).max(4096);
-    // As large: who writes to the same few blocks again and again has them in every cache below.
+    // Use an equally large file, because rewriting a few blocks would benefit from device caches.
     let raw_bytes = config.segment_bytes.next_multiple_of(4096);
     let mut engine = LoneLog::open(config, ENGINE, arguments.flush_method)?;
     engine.prepare()?;
@@ -138,8 +139,8 @@ fn ratio(a: Duration, b: Duration) -> f64 {
     a.as_secs_f64() / b.as_secs_f64()
 }
 
-/// Which of `count` sorted values bound their median with 95 % confidence (the binomial's normal
-/// approximation).
+/// Returns the indexes that bound the 95% confidence interval of the median of `count` sorted
+/// values, using the normal approximation of the binomial distribution.
 fn median_interval(count: usize) -> (usize, usize) {
     let half = 1.96 * (count as f64).sqrt() / 2.0;
     let low = (count as f64 / 2.0 - half).floor().max(0.0) as usize;
@@ -153,14 +154,14 @@ fn engine_block(
     batch: &[u8],
     groups: usize,
 ) -> Result<(Vec<Duration>, Duration), Box<dyn Error>> {
-    // What a client's bytes cost before they are a batch is not the engine's.
+    // Build the batches in advance, because that work is not part of the engine.
     let first = engine.appended_end();
     let offset = |index: usize| quorate_raft::Offset(first.0 + (index * shape.records) as i64);
     let mut ready: VecDeque<_> = (0..groups)
         .map(|index| shape.group(batch, offset(index)))
         .collect();
-    // Memory that is given back to the system while a group is timed is not its either: a node
-    // keeps what it appends for those that fetch it.
+    // Keep the batches alive, so that freeing them is not timed. A real node also retains them for
+    // fetches.
     let _kept = ready.clone();
     let mut times = Vec::with_capacity(groups);
     let mut start = Instant::now();
@@ -178,7 +179,7 @@ fn engine_block(
             engine.turn(Wait::Until { timeout: None })?;
             if engine.flushed_end() > last.1 {
                 let now = Instant::now();
-                // The first one had a pause before it.
+                // Skip the first group, which started on an idle disk.
                 match last.1 == first {
                     true => start = now,
                     false => times.push(now - last.0),

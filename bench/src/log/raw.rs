@@ -1,6 +1,5 @@
-//! A bare ring: the writes and flushes of the engine's groups, from buffers that are ready, with
-//! nothing computed, copied or remembered. One group at a time, also where the engine writes a full
-//! one while the one before is flushed.
+//! The baseline of the `log` benchmark: the engine's writes and flushes, issued from prebuilt
+//! buffers without checksums or copies. Unlike the engine, it never overlaps two write groups.
 
 use crate::bare_ring::{BareRing, DATA, FLUSH, MARK};
 use quorate_ring::{AlignedBuf, Ring, RingConfig};
@@ -15,12 +14,12 @@ use std::sync::Arc;
 
 const BLOCK: u64 = 4096;
 
-/// A prepared file like a segment, and a ring. The writes go round.
+/// A bare ring with a zero-filled file laid out like a segment. Writes wrap around at the end.
 pub(crate) struct Raw {
     bare: BareRing,
     file: Arc<OwnedFd>,
     method: FlushMethod,
-    /// Where the last group ended.
+    /// The file position at which the previous write group ended.
     position: u64,
     groups: u64,
     data_bytes: u64,
@@ -54,7 +53,7 @@ impl Raw {
         })
     }
 
-    /// Makes a group of so many bytes durable, behind the last.
+    /// Appends a write group of `bytes` bytes and waits until it is durable.
     pub(crate) fn group(&mut self, bytes: u64) -> Result<(), Box<dyn Error>> {
         if self.position + bytes > self.data_bytes {
             self.position = 0;
@@ -89,7 +88,7 @@ impl Raw {
     }
 }
 
-/// A file of zeros for direct I/O, without a name.
+/// Creates a zero-filled file for direct I/O and unlinks it, so that it disappears when closed.
 pub(crate) fn zeroed(path: &Path, bytes: u64) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);

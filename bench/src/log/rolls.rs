@@ -1,5 +1,5 @@
-//! Where segments end: what the first append of a new segment waits for, and what the preparation
-//! of the next one does to all others.
+//! Measures the latency of the first append after a segment roll, and the effect of preallocating
+//! the next segment on other appends.
 
 use super::{ENGINE, shape};
 use crate::latency::{Latencies, median};
@@ -12,33 +12,36 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Small, so that there are many rolls; preparing takes as long per byte as that of a large one.
+/// The segment size, kept small to cause many rolls. The preallocation cost per byte does not
+/// depend on it.
 const SEGMENT_BYTES: u64 = 8 << 20;
 
-/// What was seen. Times in microseconds.
+/// The append latencies measured around segment rolls.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Rolls {
     rolls: u64,
-    /// Appends of every second segment, whose successor was ready before its first.
+    /// The number of baseline appends, made while no preallocation was running.
     quiet: u64,
     quiet_p50_us: f64,
     quiet_p99_us: f64,
     quiet_p999_us: f64,
-    /// Appends of the others while the next segment was in preparation.
+    /// The number of appends made while the next segment was being preallocated.
     preparing: u64,
     preparing_p50_us: f64,
     preparing_p99_us: f64,
     preparing_p999_us: f64,
-    /// The 99.9th percentile of those to that of the segment before: the median of all pairs.
+    /// The p99.9 latency during preallocation divided by the baseline p99.9, as the median over
+    /// pairs of segments.
     preparing_p999_ratio: f64,
-    /// The appends that waited for a new segment.
+    /// The median latency of the first append to a new segment.
     first_p50_us: f64,
     first_max_us: f64,
-    /// How much more than the quiet 99th percentile the median of those took.
+    /// The amount by which `first_p50_us` exceeds the baseline p99 latency.
     first_over_quiet_p99_us: f64,
 }
 
-/// One append at a time, until `count` segments have ended.
+/// Appends one record at a time until `count` segments have rolled. Every second segment is a
+/// baseline, with its successor preallocated in advance.
 pub(crate) fn measure(
     count: u64,
     method: FlushMethod,

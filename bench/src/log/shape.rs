@@ -1,30 +1,30 @@
-//! What is appended: how many records of which size make a group, and whether the next group waits
-//! for the last. Each record is a batch of its own, as from as many clients.
+//! The workloads of the `log` benchmark. Each record is a separate batch, as if it came from a
+//! separate client.
 
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord, stamp};
 use quorate_raft::{Epoch, Offset};
 use std::fmt;
 
-/// One row of the comparison.
+/// A workload, defined by the size and pacing of its write groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shape {
-    /// Records of a group.
+    /// The number of records in each write group.
     pub(crate) records: usize,
-    /// Bytes of a record's value.
+    /// The size of each record's value.
     pub(crate) record_bytes: usize,
-    /// The next group is there before the last is durable.
+    /// Whether the next write group is submitted before the previous one is durable.
     pub(crate) is_busy: bool,
 }
 
-/// One append at a time.
+/// The latency workload: one 256-byte record at a time.
 pub(crate) const ONE_RECORD: Shape = Shape {
     records: 1,
     record_bytes: 256,
     is_busy: false,
 };
 
-/// Group after group of 1 MiB.
+/// The bandwidth workload: back-to-back write groups of 1 MiB.
 pub(crate) const FULL_GROUPS: Shape = Shape {
     records: 16,
     // With the headers of batch and record, sixteen of them are a little less than 1 MiB.
@@ -32,7 +32,7 @@ pub(crate) const FULL_GROUPS: Shape = Shape {
     is_busy: true,
 };
 
-/// All rows.
+/// Returns all workloads of the benchmark.
 pub(crate) fn all() -> Vec<Shape> {
     let mut shapes = Vec::new();
     for record_bytes in [256, 1024] {
@@ -54,7 +54,7 @@ pub(crate) fn all() -> Vec<Shape> {
 }
 
 impl Shape {
-    /// A batch of one record.
+    /// Builds a batch with one record of this workload's size.
     pub(crate) fn batch(&self) -> Vec<u8> {
         let value: Vec<u8> = (0..self.record_bytes).map(|at| (at % 251) as u8).collect();
         let mut builder = BatchBuilder::produced();
@@ -62,7 +62,8 @@ impl Shape {
         builder.build()
     }
 
-    /// The batches of a group that begins at `offset`.
+    /// Builds one write group from copies of `batch`, stamped with consecutive offsets from
+    /// `offset`.
     pub(crate) fn group(&self, batch: &[u8], offset: Offset) -> Vec<Bytes> {
         let stamped = |index| {
             let mut bytes = batch.to_vec();
@@ -72,7 +73,8 @@ impl Shape {
         (0..self.records as i64).map(stamped).collect()
     }
 
-    /// Groups in a block: fewer of the large ones.
+    /// Returns the number of write groups per run: `wanted`, capped at 32 MiB of data, but at
+    /// least 8.
     pub(crate) fn block(&self, wanted: usize) -> usize {
         let group = self.records * self.record_bytes;
         wanted.min((32 << 20) / group.max(1)).max(8)

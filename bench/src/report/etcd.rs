@@ -1,4 +1,4 @@
-//! The report on etcd's API.
+//! Generates the benchmark report that compares `quorate-etcd` with etcd.
 
 use super::origin::{Origin, command, versions};
 use super::{Report, table};

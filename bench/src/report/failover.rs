@@ -16,7 +16,7 @@ Each round has a new quorum. A connection to each voter shows the time of the qu
 client must also find the new leader. librdkafka waits for its own timeout if the leader is silent:
 [clients.md](../docs/clients.md) has the settings.\n\n";
 
-/// The name of each client, its rounds, and its arguments.
+/// The clients to measure, as (display name, number of rounds, command-line arguments).
 const CLIENTS: [(&str, &str, &str); 4] = [
     (
         "a connection to each voter",
@@ -67,7 +67,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     ))
 }
 
-/// What a reader knows a fault of `quorate-bench failover` by.
+/// Returns the human-readable description of a `--fault` value.
 fn fault(name: &str) -> &str {
     match name {
         "kill" => "SIGKILL: the process of the leader dies",

@@ -1,4 +1,4 @@
-//! Flamegraphs by `perf`: of this program while it measures, or of another that runs.
+//! Records profiles with `perf` and renders them as flamegraphs.
 
 use inferno::collapse::Collapse;
 use inferno::collapse::perf::{Folder, Options as FoldOptions};
@@ -9,10 +9,11 @@ use std::io::Cursor;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Samples a second; odd, so as not to keep step with timers.
+/// The sampling frequency in Hz. It is not a round number, to avoid sampling in lockstep with
+/// timers.
 const FREQUENCY: &str = "1997";
 
-/// Runs this program with `arguments` and draws where its time went.
+/// Profiles a run of this binary with `arguments`, and writes the flamegraph to `path`.
 pub(super) fn draw(
     path: &Path,
     title: &str,
@@ -29,7 +30,7 @@ pub(super) fn draw(
     })
 }
 
-/// Draws where the time of a process goes for some seconds.
+/// Profiles a running process for `seconds`, and writes the flamegraph to `path`.
 pub(super) fn draw_process(
     path: &Path,
     title: &str,

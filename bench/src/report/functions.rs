@@ -7,17 +7,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Seconds are enough for a median.
+/// The cargo arguments that run the microbenchmarks. Short runs suffice for a median.
 const COMMAND: &str = "bench -p quorate-bench --bench * -- --noplot --warm-up-time 0.5 \
                        --measurement-time 1.5";
 
-/// Criterion's words for one function.
+/// Criterion's results for one microbenchmark.
 struct Row {
     name: String,
     median_ns: f64,
-    /// The true median lies in here, 95 times in 100.
+    /// The 95% confidence interval of the median.
     interval_ns: [f64; 2],
-    /// Bytes or elements of one call.
+    /// The amount processed per call, and its unit (bytes or elements).
     throughput: Option<(f64, &'static str)>,
 }
 
@@ -35,7 +35,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     Ok(text + "\n" + &table()?)
 }
 
-/// Needs cargo and the project's sources.
+/// Runs `cargo bench` and formats the results as a Markdown table. Requires the source tree.
 fn table() -> Result<String, Box<dyn Error>> {
     let status = Command::new("cargo")
         .args(COMMAND.split_whitespace())
@@ -72,7 +72,7 @@ fn time(ns: f64) -> String {
     }
 }
 
-/// Finds the newest figures below `dir`.
+/// Recursively collects Criterion's latest results from `dir` into `rows`.
 fn collect(dir: &Path, rows: &mut Vec<Row>) -> Result<(), Box<dyn Error>> {
     for entry in fs::read_dir(dir).map_err(|error| format!("{}: {error}", dir.display()))? {
         let path = entry?.path();

@@ -55,7 +55,7 @@ const RATIOS: [(&str, &str); 6] = [
 
 const FIGURES: [&str; 2] = ["p50_us", "calls_per_s"];
 
-/// Heading, field, and digits after the point.
+/// The columns of the key index table, as (heading, JSON field, decimals).
 const INDEX_COLUMNS: [(&str, &str, usize); 8] = [
     ("keys", "keys", 0),
     ("index: bytes per key", "index_bytes_per_key", 1),
@@ -102,7 +102,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     ))
 }
 
-/// One figure of a call, round by round.
+/// Returns the per-round values of the metric `figure` for the operation `name`.
 fn rounds(rows: &[Value], name: &str, figure: &str) -> Vec<f64> {
     let own = rows.iter().filter(|row| row["name"] == name);
     own.flat_map(|row| list(&row[figure]))

@@ -1,4 +1,4 @@
-//! The report on the embedded engine.
+//! Generates the benchmark report that compares the embedded engine with other Raft libraries.
 
 use super::origin::{Origin, command};
 use super::{Report, table};

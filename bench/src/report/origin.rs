@@ -1,4 +1,4 @@
-//! Where, when and with which program something was measured.
+//! Records the date, machine and software versions of a measurement.
 
 use super::Report;
 use quorate_engine::start::flush_probe::device_of;
@@ -9,12 +9,12 @@ use std::path::Path;
 use std::process::Command;
 use std::{fmt, fs};
 
-/// A row of the CSV file about the parts of a report.
+/// The date, machine and software versions with which one part of a report was measured.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Origin {
     pub(super) part: String,
     pub(super) date: String,
-    /// Of Quorate's source.
+    /// The Git commit of the Quorate source.
     pub(super) commit: String,
     /// Versions of other systems that took part.
     pub(super) others: String,
@@ -24,7 +24,7 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    /// This machine and this program.
+    /// Describes a measurement of `part` on the current machine and commit.
     pub(super) fn now(report: &Report<'_>, part: &str) -> Result<Self, Box<dyn Error>> {
         Ok(Self {
             part: part.to_owned(),
@@ -36,13 +36,13 @@ impl Origin {
         })
     }
 
-    /// The command that makes the report of this date.
+    /// Returns a Markdown code block with the command that reproduces the report.
     pub(super) fn command(&self, words: &str) -> String {
         command(&format!("-- report {words} --date {}", self.date))
     }
 }
 
-/// A command of this package, as a block of Markdown.
+/// Returns a Markdown code block that runs `quorate-bench` through cargo with `arguments`.
 pub(super) fn command(arguments: &str) -> String {
     format!("```sh\ncargo run --release -p quorate-bench {arguments}\n```\n")
 }
@@ -62,7 +62,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Processor, memory and kernel, and the disk that `dir` is on.
+/// Describes the CPU, memory and kernel, and the disk that holds `dir`.
 fn machine(dir: &Path) -> Result<String, Box<dyn Error>> {
     let device = device_of(dir)?;
     let queue = |name: &str| {
@@ -93,7 +93,8 @@ fn machine(dir: &Path) -> Result<String, Box<dyn Error>> {
     ))
 }
 
-/// The name alone can stand for several generations.
+/// Describes the CPU, including family, model and stepping because one name can cover several
+/// generations.
 fn processor() -> String {
     let field = |name| field("/proc/cpuinfo", name).unwrap_or("unknown".into());
     format!(
@@ -111,7 +112,7 @@ fn read(path: &str) -> Option<String> {
         .map(|text| text.trim().to_owned())
 }
 
-/// The first value of a key in a file of `key : value` lines.
+/// Returns the first value of `key` in a file of `key : value` lines.
 fn field(path: &str, key: &str) -> Option<String> {
     let text = read(path)?;
     let mut fields = text.lines().filter_map(|line| line.split_once(':'));
@@ -125,7 +126,7 @@ fn memory_gib() -> Option<u64> {
     Some(kib.div_ceil(1 << 20))
 }
 
-/// The commit that this was built from, if the source is around.
+/// Returns the Git commit checked out in the current directory, or "unknown".
 fn commit() -> String {
     let output = Command::new("git")
         .args(["rev-parse", "--short", "HEAD"])
@@ -135,7 +136,7 @@ fn commit() -> String {
     name.map_or("unknown".into(), |name| name.trim().to_owned())
 }
 
-/// Names and versions of etcd and NATS in `directory`.
+/// Returns the names and versions of the etcd and NATS binaries in `directory`.
 pub(super) fn versions(directory: &Path) -> Vec<String> {
     let programs = [
         ("etcd", "etcd", "etcd Version: "),

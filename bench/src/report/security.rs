@@ -1,4 +1,4 @@
-//! The report on encryption: what it costs beside a plain listener.
+//! The report that compares a TLS listener with a plaintext one.
 
 use super::{Report, list, number, origin::Origin, table, words};
 use std::error::Error;

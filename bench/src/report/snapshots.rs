@@ -1,5 +1,4 @@
-//! The report on snapshots: how fast they are made, what commits feel of them, and how soon a
-//! killed node is back.
+//! The report on snapshot speed, the effect of snapshots on commits, and restart time after a kill.
 
 use super::{Report, list, number, origin::Origin, table};
 use serde_json::Value;
@@ -104,7 +103,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     Ok(text)
 }
 
-/// A table with these members of each row: the key, its title, and the digits after the point.
+/// Renders `rows` as a Markdown table. Each column is (JSON field, heading, decimals).
 fn rows(rows: &[Value], columns: &[(&str, &str, usize)]) -> String {
     let titles: Vec<&str> = columns.iter().map(|(_, title, _)| *title).collect();
     let mut text = table::header(&titles);

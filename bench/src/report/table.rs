@@ -1,4 +1,4 @@
-//! Tables: as CSV files, from which a page can be written again, and as Markdown.
+//! Stores result tables as CSV files and renders them as Markdown.
 
 use crate::latency::median;
 use crate::rounds::Rounds;
@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use std::error::Error;
 use std::path::Path;
 
-/// Writes these columns of all rows.
+/// Writes the given `columns` of `rows` to a CSV file.
 pub(super) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Result<(), Box<dyn Error>> {
     let mut file = csv::Writer::from_path(path)?;
     file.write_record(columns)?;
@@ -25,7 +25,7 @@ fn cell(value: &Value) -> String {
     }
 }
 
-/// Reads a table back. Empty cells are null, and a missing file has no rows.
+/// Reads a CSV file into JSON objects. Empty cells become null, and a missing file yields no rows.
 pub(super) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
     if !path.exists() {
         return Ok(Vec::new());
@@ -51,7 +51,8 @@ pub(super) fn median_and_range(values: Vec<f64>, digits: usize) -> String {
     format!("{median:.digits$} ({lowest:.digits$} to {highest:.digits$})")
 }
 
-/// The ratios of the first system to each other one, and the figures of all.
+/// Renders two tables: the ratios of the first system to each other system, and the absolute
+/// results.
 pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
     let cell = |values: Vec<f64>, digits| match values.is_empty() {
         true => "-".to_owned(),
@@ -83,7 +84,7 @@ pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
     )
 }
 
-/// Ratios of both percentiles to the defaults.
+/// Formats a row's p50 and p99 latencies relative to the default settings.
 pub(super) fn ratios(row: Option<&Value>) -> String {
     let row = row.unwrap_or(&Value::Null);
     let (p50, p99) = (
@@ -93,12 +94,12 @@ pub(super) fn ratios(row: Option<&Value>) -> String {
     format!("{p50}, {p99}")
 }
 
-/// The first two lines of a Markdown table.
+/// Formats the header and separator rows of a Markdown table.
 pub(super) fn header<T: AsRef<str>>(columns: &[T]) -> String {
     line(columns) + "|" + &"---|".repeat(columns.len()) + "\n"
 }
 
-/// A line of a Markdown table.
+/// Formats one row of a Markdown table.
 pub(super) fn line<T: AsRef<str>>(cells: &[T]) -> String {
     let cells = cells.iter().map(|cell| format!(" {} |", cell.as_ref()));
     format!("|{}\n", cells.collect::<String>())

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const NODES: usize = 3;
 
-/// Only the written part takes memory.
+/// The capacity of a modelled volume. Only the written part uses memory.
 const MODEL_BYTES: usize = 6 << 30;
 
 /// The model, unless `--volume` names real devices.
@@ -51,14 +51,15 @@ impl Choice {
     }
 }
 
-/// A new directory on each volume.
+/// A set of three volumes, with a temporary directory on each.
 pub(crate) struct Volumes {
-    /// Removed before their disks.
+    /// The temporary directories. They are declared first so that they are removed before the disks
+    /// are unmounted.
     dirs: Vec<TempDir>,
     _modelled: Vec<ModelDisk>,
 }
 
-/// Reads and writes of a device so far.
+/// The cumulative I/O counters of a block device, with reads and writes combined.
 #[derive(Clone, Copy)]
 pub(super) struct Traffic {
     pub requests: f64,
@@ -66,7 +67,7 @@ pub(super) struct Traffic {
 }
 
 impl Volumes {
-    /// Modelled volumes are mounted below `parent`.
+    /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
     pub(crate) fn new(choice: &Choice, parent: &Path) -> Result<Self, Box<dyn Error>> {
         let (mut roots, mut modelled) = (choice.volume.clone(), Vec::new());
         if roots.is_empty() {
@@ -95,7 +96,7 @@ impl Volumes {
         self.dirs.iter().map(|dir| dir.path().into()).collect()
     }
 
-    /// Of each volume, after its dirty pages are written.
+    /// Flushes each volume's dirty pages and returns its I/O counters.
     pub(super) fn traffic(&self) -> Result<Vec<Traffic>, Box<dyn Error>> {
         let of_one = |dir: &TempDir| {
             syncfs(File::open(dir)?)?;

@@ -7,7 +7,8 @@ use tokio::time::{Duration, Instant};
 
 use crate::Error;
 
-/// Counts nanoseconds in 128 buckets for each power of two, so it errs by less than 1%.
+/// A histogram of latencies in nanoseconds. It has 128 buckets per power of two, so its error is
+/// below 1%.
 struct Histogram([AtomicU64; 58 * 128]);
 
 impl Histogram {
@@ -21,7 +22,7 @@ impl Histogram {
         self.0.iter().map(|bucket| bucket.load(Relaxed)).sum()
     }
 
-    /// The middle of the bucket that holds a percentile.
+    /// Returns the latency at `percentile` in microseconds, using the midpoint of its bucket.
     fn micros(&self, percentile: u64) -> f64 {
         let rank = (self.count() * percentile).div_ceil(100);
         let mut seen = 0;

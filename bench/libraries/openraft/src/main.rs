@@ -126,6 +126,6 @@ fn main() -> Result<(), Error> {
     while let Some(line) = runtime.block_on(next_line())? {
         println!("{}", runtime.block_on(node.answer(&line?))?);
     }
-    // All that was acknowledged is on disk, so there is nothing to shut down.
+    // Every acknowledged entry is already durable, so no graceful shutdown is needed.
     std::process::exit(0)
 }

@@ -114,7 +114,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Sends all the appends that are ready in one write, then looks for the next answer.
+    /// Sends all ready appends in one write, then polls for the next response.
     fn poll_appends(
         &mut self,
         appends: &mut stream::Fuse<impl Stream<Item = Append> + Unpin>,

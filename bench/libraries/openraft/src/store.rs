@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::Types;
 
-/// Gives a serde type the codec that raft-log asks for.
+/// A wrapper that implements raft-log's `Encode` and `Decode` traits for a serde type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Coded<T>(T);
 
@@ -98,7 +98,8 @@ impl Store {
         flushed.await.map_err(io::Error::other)?
     }
 
-    /// The appends that arrive during one flush share the next.
+    /// Runs the group commit loop: all appends that arrive during one flush are made durable by the
+    /// next flush.
     async fn flush_appends(self, mut appends: mpsc::UnboundedReceiver<IOFlushed<Types>>) {
         let mut batch = Vec::new();
         while appends.recv_many(&mut batch, usize::MAX).await > 0 {
@@ -174,7 +175,7 @@ impl RaftLogStorage<Types> for Store {
         self.flush().await
     }
 
-    /// The next flush records the purge and deletes the chunks.
+    /// Purges the log up to `last`. The next flush persists the purge and deletes the chunks.
     async fn purge(&mut self, last: LogIdOf<Types>) -> io::Result<()> {
         self.log().purge(Coded(last)).map(drop)
     }

@@ -1,4 +1,5 @@
-//! etcd's Txn and Range. The messages have only the fields of `rpc.proto` that are used here.
+//! A client for etcd's Txn and Range calls. The messages declare only the `rpc.proto` fields that
+//! the benchmark uses.
 
 use super::grpc::{PutRequest, ResponseHeader, ask, connect_to_leader};
 use crate::commit::Plan;
@@ -11,10 +12,10 @@ use prost::Message;
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
-/// The target of a comparison with `mod_revision`.
+/// The value of `Compare::target` that selects a key's `mod_revision`.
 const MOD: i32 = 2;
 
-/// It tests for equality by default.
+/// A condition of an etcd transaction. The operator is omitted, so it defaults to equality.
 #[derive(Message)]
 struct Compare {
     #[prost(int32, tag = "2")]
@@ -47,7 +48,7 @@ struct TxnResponse {
     succeeded: bool,
 }
 
-/// It is linearizable by default.
+/// An etcd request to read one key, which is linearizable by default.
 #[derive(Message)]
 struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]

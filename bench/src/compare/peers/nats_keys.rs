@@ -1,4 +1,5 @@
-//! Updates in a key-value bucket of NATS: messages that name the last sequence of their subject.
+//! Conditional updates of a NATS key-value bucket. Each message carries the expected last sequence
+//! number of its subject.
 
 use super::nats::{Connection, Messages, Stream, closed_loop, connect_to_leader};
 use crate::commit::Plan;
@@ -6,7 +7,7 @@ use crate::key_calls::{Outcome, STALE_STORED, new_key};
 use crate::latency::Latencies;
 use serde::Deserialize;
 
-/// A bucket with a history of one value.
+/// The stream of a key-value bucket that keeps only the latest value of each key.
 pub(super) const BUCKET: Stream = Stream {
     name: "KV_keys",
     config: r#"{"name":"KV_keys","subjects":["$KV.keys.>"],"storage":"file","num_replicas":3,
@@ -16,16 +17,16 @@ pub(super) const BUCKET: Stream = Stream {
 
 #[derive(Deserialize)]
 struct Ack {
-    /// 0 in a refusal.
+    /// The sequence number of the stored message, or 0 if the update was rejected.
     #[serde(default)]
     seq: u64,
 }
 
 struct Updates {
-    /// The subjects of each client, with their last sequences. An absent key has 0.
+    /// The two subjects of each client with their last sequence numbers (0 for an absent key).
     ///
-    /// Two keys take turns: NATS acknowledges an update before it releases the key, and refuses
-    /// a correct next update in between (error 10164).
+    /// A client alternates between two keys, because NATS acknowledges an update before it unlocks
+    /// the key, and rejects a valid update that arrives in between (error 10164).
     keys: Vec<[(String, u64); 2]>,
     value: Vec<u8>,
 }

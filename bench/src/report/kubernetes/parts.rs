@@ -5,10 +5,10 @@ use clap::ValueEnum;
 
 pub(super) const SYSTEMS: [System; 2] = [System::QuorateEtcd, System::Etcd];
 
-/// The sizes that a search tries.
+/// The node counts tried in the search for the largest cluster.
 const NODES: &str = "1000,2500,5000,7500,10000,15000,20000,30000,45000,70000,100000";
 
-/// In the order of their measurement.
+/// A part of the Kubernetes report. Parts are measured in declaration order.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::report) enum Part {
     /// All phases, on the plain disk
@@ -33,7 +33,7 @@ impl Part {
         value.get_name().to_owned()
     }
 
-    /// The name of the files with the course of one run.
+    /// Returns the base name of the timeline files for this part and `system`.
     pub(super) fn name_with(self, system: System) -> String {
         format!("{}-{}", self.name(), system.name())
     }
@@ -51,7 +51,7 @@ impl Part {
         matches!(self, Self::SearchDisk | Self::SearchVolumes)
     }
 
-    /// The time that is reserved for both systems together.
+    /// Returns the seconds reserved for running this part on both systems.
     pub(super) fn seconds(self) -> f64 {
         match self {
             Self::Disk | Self::Volumes => 90.0,
@@ -61,7 +61,7 @@ impl Part {
         }
     }
 
-    /// The limit of one system, if the other parts leave that much.
+    /// Returns the maximum seconds that one system may spend on this part.
     pub(super) fn seconds_max(self) -> f64 {
         match self {
             Self::Disk | Self::Volumes => 90.0,
@@ -70,7 +70,7 @@ impl Part {
         }
     }
 
-    /// The arguments of `quorate-bench kubernetes`.
+    /// Returns the `quorate-bench kubernetes` arguments for this part.
     pub(super) fn flags(self, is_quick: bool) -> String {
         let nodes = match (self, is_quick) {
             (Self::Disk | Self::Volumes, false) => "2000",
@@ -92,7 +92,8 @@ impl Part {
         format!("--nodes {nodes} --phase-seconds {seconds} --event-seconds 60{own}")
     }
 
-    /// etcd's guide asks for a longer election timeout where the disk can stall.
+    /// Returns additional flags for `system`. etcd's tuning guide recommends a longer election
+    /// timeout if the disk can stall.
     pub(super) fn flags_of(self, system: System) -> &'static str {
         match (self, system) {
             (Self::Store3Gb, System::Etcd) => " --member-flag=--election-timeout=1000",

@@ -1,4 +1,4 @@
-//! The parts about costs: counts, scale and reading.
+//! The report sections for the `costs`, `scale` and `reading` benchmarks.
 
 use super::{Figures, Part, with};
 use crate::report::{Report, list, number, table};
@@ -14,7 +14,7 @@ calls of all threads. The other columns are for the raft thread, whose waits are
 Timers and new buffers add the fractions. strace has a run of its own. It slows the node, so more
 events share a wait there.\n\n";
 
-/// The name of each row, and its arguments.
+/// The configurations to measure, as (row name, arguments of `costs`).
 const SET_UPS: [(&str, &[&str]); 6] = [
     ("one loop", &[]),
     ("128 in flight", &["--in-flight", "128"]),
@@ -97,7 +97,8 @@ pub(super) fn write(out: &mut String, figures: &Figures) {
     section(out, READING, figures.of(Part::Reading), &reading);
 }
 
-/// A column has a title, a key and a number of digits.
+/// Appends `text` and a table of `rows`, unless there are none. Each column is (heading, JSON
+/// field, decimals).
 fn section(out: &mut String, text: &str, rows: &[Value], columns: &[(&str, &str, usize)]) {
     if rows.is_empty() {
         return;
