@@ -15,7 +15,7 @@ pub const BUFFER_ALIGNMENT: usize = 4096;
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
 
-/// Bytes fit for O_DIRECT: address and length are multiples of [`BUFFER_ALIGNMENT`].
+/// A buffer for `O_DIRECT` I/O, whose address and length are multiples of [`BUFFER_ALIGNMENT`].
 pub struct AlignedBuf {
     start: NonNull<u8>,
     /// Bytes in use; a multiple of the alignment, never 0, at most `capacity`.
@@ -23,14 +23,14 @@ pub struct AlignedBuf {
     /// Bytes allocated and initialised; a multiple of the alignment.
     capacity: usize,
     registration: Option<Registration>,
-    /// Address and length of its own mapping. `None`: the allocator has the memory.
+    /// The address and length of the backing mmap, or `None` if the memory came from the allocator.
     mapping: Option<(*mut c_void, usize)>,
 }
 
-/// Where the kernel knows a buffer's pages, so that it need not look them up for each operation.
+/// A buffer's place in an io_uring's table of registered buffers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Registration {
-    /// The ring that it is registered with.
+    /// The id of the ring that the buffer is registered with.
     pub(crate) ring: u32,
     pub(crate) index: u16,
 }
@@ -41,10 +41,10 @@ unsafe impl Send for AlignedBuf {}
 unsafe impl Sync for AlignedBuf {}
 
 impl AlignedBuf {
-    /// A zeroed buffer of at least `len` bytes, rounded up to whole blocks (one block for 0).
+    /// Allocates a zeroed buffer of `len` bytes, rounded up to one or more whole blocks.
     ///
     /// # Panics
-    /// If `len` does not fit into memory (above `isize::MAX` when rounded up).
+    /// Panics if the rounded length exceeds `isize::MAX`.
     pub fn zeroed(len: usize) -> AlignedBuf {
         let layout = layout_of(len);
         // SAFETY: the layout's size is at least one block, so never zero.
@@ -61,13 +61,13 @@ impl AlignedBuf {
         }
     }
 
-    /// Like [`Self::zeroed`], in huge pages if the kernel has some and `len` fills half of one.
+    /// Allocates a zeroed buffer, requesting huge pages if `len` is at least half a huge page.
     ///
-    /// A disk gets a transfer as a list of contiguous ranges, and a virtual disk may pay for each.
-    /// The first write to a huge page is slow, so this suits buffers that are kept.
+    /// A disk receives a transfer as a list of contiguous ranges, and virtual disks may have a cost
+    /// per range. The first write to a huge page is slow, so use this for long-lived buffers.
     ///
     /// # Panics
-    /// As [`Self::zeroed`].
+    /// See [`Self::zeroed`].
     pub fn contiguous(len: usize) -> AlignedBuf {
         let size = layout_of(len).size();
         if size < HUGE_PAGE_BYTES / 2 {
@@ -94,22 +94,22 @@ impl AlignedBuf {
         }
     }
 
-    /// Length in bytes.
+    /// Returns the length in bytes.
     #[allow(clippy::len_without_is_empty)] // never empty
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// The longest that it can be, in bytes.
+    /// Returns the allocated size in bytes.
     pub fn capacity(&self) -> usize {
         self.capacity
     }
 
-    /// Makes it `len` bytes long, rounded up to whole blocks (one block for 0). What it gains has
-    /// the content that it last had there.
+    /// Sets the length, rounded up to one or more whole blocks. Growing exposes the previous
+    /// contents.
     ///
     /// # Panics
-    /// If that is more than its capacity.
+    /// Panics if the length exceeds the capacity.
     pub fn set_len(&mut self, len: usize) {
         let size = layout_of(len).size();
         let capacity = self.capacity;

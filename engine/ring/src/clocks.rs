@@ -1,5 +1,5 @@
-//! The clocks as plain numbers. A loop reads them several times in each turn, and the arithmetic of
-//! `std::time` costs more than the reading.
+//! Clock readings as plain integers. Loops read the time several times per iteration, and
+//! `std::time` arithmetic costs more than the reading itself.
 
 #[inline]
 fn read(clock: libc::clockid_t) -> libc::timespec {
@@ -9,14 +9,14 @@ fn read(clock: libc::clockid_t) -> libc::timespec {
     time
 }
 
-/// Nanoseconds since some moment before this process started.
+/// Returns the monotonic clock in nanoseconds.
 #[inline]
 pub fn monotonic_ns() -> u64 {
     let time = read(libc::CLOCK_MONOTONIC);
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
-/// Milliseconds since 1970, and 0 before.
+/// Returns the Unix time in milliseconds, which is never negative.
 #[inline]
 pub fn wall_ms() -> i64 {
     let time = read(libc::CLOCK_REALTIME);

@@ -1,106 +1,105 @@
-//! What a turn of a ring is told, and what comes back from it.
+//! The wait modes, completions and counters of a ring.
 
 use crate::buffer::AlignedBuf;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-/// One operation that ended (or, for `Accepted`, one connection).
+/// The result of a finished operation, or one accepted connection.
 #[derive(Debug)]
 pub struct Completion {
-    /// What the caller gave with the operation.
+    /// The caller's tag for the operation.
     pub user: u64,
-    /// How it ended, with the buffer it owned.
+    /// The operation's result, and its buffer if it had one.
     pub kind: CompletionKind,
 }
 
-/// The end of an operation, by the function that started it. Errors are the operation's own
-/// (`ECANCELED` after [`cancel_all_of`](crate::Ring::cancel_all_of) or a broken link).
+/// An operation's result, by operation type. The error is `ECANCELED` after
+/// [`cancel_all_of`](crate::Ring::cancel_all_of), or if an earlier linked operation failed.
 #[derive(Debug)]
 #[repr(u8)] // a plain tag is quicker to test
 pub enum CompletionKind {
-    /// `accept`: a new connection. The accept goes on.
+    /// A connection was accepted. The accept operation remains active.
     Accepted {
-        /// Close-on-exec, blocking.
+        /// The new socket, which is blocking and close-on-exec.
         socket: OwnedFd,
     },
-    /// `accept`: no more connections come until the caller accepts again.
+    /// The accept operation has stopped, and must be restarted to get more connections.
     AcceptEnded {
-        /// None if the kernel stopped for no fault (its completion queue was full).
+        /// The error that stopped the accept operation, if any.
         error: Option<io::Error>,
     },
-    /// `connect`.
+    /// A `connect` finished.
     Connected(io::Result<()>),
-    /// `recv`: the bytes were appended to `buf`.
+    /// A `recv` finished.
     Received {
-        /// The buffer given, its length advanced by the count.
+        /// The caller's buffer, with the received bytes appended.
         buf: Vec<u8>,
-        /// Count of bytes; 0 is the end of the stream.
+        /// The number of bytes received, where 0 means end of stream.
         result: io::Result<usize>,
     },
-    /// `send`.
+    /// A send finished.
     Sent {
-        /// The buffer given, unchanged.
+        /// The caller's buffer, unchanged.
         buf: Vec<u8>,
-        /// Count of bytes taken, from `from` on; fewer than asked only if the connection broke.
+        /// The number of bytes sent. The caller must send any remainder.
         result: io::Result<usize>,
     },
-    /// `write` and `write_dsync`.
+    /// A `write` or `write_dsync` finished.
     Wrote {
-        /// The buffer given, unchanged.
+        /// The caller's buffer, unchanged.
         buf: AlignedBuf,
-        /// Count of bytes written; a short count breaks a link.
+        /// The number of bytes written. A short write cancels the operations linked after it.
         result: io::Result<usize>,
     },
-    /// `fdatasync`.
+    /// An `fdatasync` finished.
     Flushed(io::Result<()>),
-    /// `read`.
+    /// A file `read` finished.
     Read {
-        /// The buffer given, filled from its start.
+        /// The caller's buffer, filled from the start.
         buf: AlignedBuf,
-        /// Count of bytes read; 0 is the end of the file.
+        /// The number of bytes read, where 0 means end of file.
         result: io::Result<usize>,
     },
 }
 
-/// How a turn waits when nothing has ended yet.
+/// How `Ring::turn` waits when no completion is ready.
 #[derive(Clone, Copy, Debug)]
 pub enum Wait {
-    /// Not at all.
+    /// Returns immediately.
     No,
-    /// Asleep, until something ends, somebody wakes the ring, or `timeout` has passed.
+    /// Sleeps until a completion, a wake-up or the timeout.
     Until {
-        /// None: without limit.
+        /// Maximum sleep time, or `None` for no limit.
         timeout: Option<Duration>,
     },
-    /// Looking at the queues for up to `for_`, then asleep for up to `timeout`. Saves the wake-up
-    /// of an idle processor at the cost of a busy one.
+    /// Busy-polls before sleeping, which spends CPU time to avoid wake-up latency.
     Spin {
         /// Longest time to spin.
         for_: Duration,
-        /// Longest sleep after it; None: without limit.
+        /// Timeout for the sleep that follows the spin, or `None` for no limit.
         timeout: Option<Duration>,
     },
 }
 
-/// What a ring has done since it was opened.
+/// Cumulative activity counters of a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// System calls that submit or wait.
     pub enters: u64,
-    /// Operations that were begun, the ring's own included.
+    /// Number of operations submitted, including internal ones.
     pub submissions: u64,
-    /// Completions collected, the ring's own included.
+    /// Number of completions collected, including internal ones.
     pub completions: u64,
-    /// Waits that a [`Waker`](crate::Waker) ended or kept from sleeping.
+    /// Number of waits that a [`Waker`](crate::Waker) interrupted or prevented.
     pub wakes: u64,
-    /// Turns that found completions on the kernel's overflow list: the ring is too small. Always 0
-    /// with threads.
+    /// Number of times the completion queue was found overflowed, which means that the ring is too
+    /// small. Always 0 for the thread engine.
     pub overflows: u64,
-    /// System calls of which the kernel took only a part: a chain of links may have been cut in
-    /// two, and its rest begun too early. Always 0 with threads.
+    /// Number of partial submissions. Each may have split a linked chain, letting its remainder
+    /// start too early. Always 0 for the thread engine.
     pub severed: u64,
-    /// System calls that failed for a moment (EAGAIN, EBUSY, ENOMEM) and are made again by the next
-    /// turn.
+    /// Number of system calls that failed transiently (`EAGAIN`, `EBUSY`, `ENOMEM`) and had to be
+    /// retried.
     pub retries: u64,
 }

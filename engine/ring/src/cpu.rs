@@ -1,4 +1,4 @@
-//! Which processor a thread runs on, and who goes first there.
+//! CPU affinity and scheduling priority of threads.
 
 use rustix::io::Errno;
 use rustix::process::{Pid, setpriority_process};
@@ -6,11 +6,11 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::io;
 use std::sync::OnceLock;
 
-/// For `ioprio_get` and `ioprio_set`: one thread, and the class in the high bits of a priority.
+/// The `which` argument of `ioprio_get` and `ioprio_set` that selects a single thread.
 const IOPRIO_WHO_THREAD: libc::c_int = 1;
 const IOPRIO_CLASS_SHIFT: u32 = 13;
 
-/// Best effort at level 6, which a nice value of 10 gives.
+/// Best-effort I/O priority at level 6, which corresponds to nice 10.
 const IOPRIO_BEST_EFFORT: libc::c_long = 2 << IOPRIO_CLASS_SHIFT | 6;
 
 /// The processors that [`reserve_cpus`] has left for all other threads.
@@ -29,11 +29,11 @@ pub fn pin_to_cpu(cpu: usize) -> io::Result<()> {
     Ok(sched_setaffinity(None, &set)?)
 }
 
-/// Keeps all threads of this process off these processors, and those that they start later. It does
-/// nothing if no other processor is left. A thread can still pin itself to one of them.
+/// Moves all current and future threads of the process off `cpus`, unless no other CPU would
+/// remain. A thread can still pin itself to a reserved CPU.
 ///
 /// # Errors
-/// If the threads cannot be listed or moved.
+/// Fails if the threads cannot be listed or moved.
 #[doc(hidden)]
 pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     let mut others = sched_getaffinity(None)?;
@@ -54,15 +54,16 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     Ok(())
 }
 
-/// Takes the calling thread off the reserved processors. One that a loop starts inherits its CPU.
+/// Moves the calling thread off the reserved CPUs. A thread spawned by a pinned loop would
+/// otherwise share that loop's CPU.
 pub(crate) fn leave_reserved_cpus() {
     if let Some(others) = OTHERS.get() {
         let _ = sched_setaffinity(None, others);
     }
 }
 
-/// Lowers the priority of the calling thread: a loop that is woken on its CPU goes first. Without
-/// it the thread does as well, and commits are slower.
+/// Lowers the calling thread's CPU priority in favour of the event loops. Failure is ignored, since
+/// it affects only latency.
 pub fn give_way_to_loops() {
     let _ = setpriority_process(None, 10);
 }
@@ -72,8 +73,8 @@ fn io_priority() -> libc::c_long {
     unsafe { libc::syscall(libc::SYS_ioprio_get, IOPRIO_WHO_THREAD, 0) }
 }
 
-/// Gives the calling thread an I/O class of its own, unless the operator has set one. Whether it
-/// has one now. Without one, `SCHED_IDLE` means the idle class, whose reads can wait for 10 s.
+/// Gives the calling thread an explicit I/O class unless it has one, and returns whether it now
+/// does. Otherwise `SCHED_IDLE` implies the idle I/O class, whose reads can wait for 10 s.
 fn fix_io_class() -> bool {
     // SAFETY: takes no pointer.
     let set = || unsafe {

@@ -1,11 +1,29 @@
-//! I/O for Quorate's loops: rings, the buffers they own, timers, wake-ups from other threads. They
-//! stand on io_uring, or on epoll and threads where that is forbidden.
+//! Completion-based I/O for Quorate's event loops.
 //!
-//! This package is the only home of `unsafe`. What it offers is safe by ownership: a buffer belongs
-//! to the kernel from the moment its operation is pushed until its completion hands it back.
-//! It decides nothing: no retries of disk operations, no protocol, no policy.
+//! A commit involves sockets, disk writes, an fsync and timers. A [`Ring`] lets one thread start
+//! all of these and wait for any of them, usually in one system call. It runs on io_uring, or with
+//! the same semantics on epoll and a thread pool where io_uring is forbidden.
 //!
-//! A loop opens a [`Ring`], pushes operations, and calls [`Ring::turn`] again and again:
+//! ```text
+//! recv, send, write, ...        turn()
+//! loop ------------------> Ring -------> kernel
+//!   ^      (buffer in)                     |
+//!   +-------- Completion (buffer out) -----+
+//! ```
+//!
+//! # Invariants
+//!
+//! - An operation owns its buffer and keeps its descriptor open until it completes. This makes the
+//!   API safe, and lets the other crates do without `unsafe`.
+//! - Every operation yields exactly one completion, even if cancelled. The exception is accept,
+//!   which also yields one per connection.
+//! - Disk operations may run in any order unless linked. They are never retried, because a
+//!   successful fsync after a failed one proves nothing.
+//! - A ring belongs to one thread. Other threads interrupt its wait through a [`Waker`].
+//!
+//! # Example
+//!
+//! A loop queues operations and calls [`Ring::turn`] repeatedly:
 //!
 //! ```
 //! use quorate_ring::{AlignedBuf, CompletionKind, Ring, RingConfig, Wait};
@@ -24,7 +42,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-// The one package that may: each block states the guarantee it stands on.
+// Only this crate may use `unsafe`. Each block documents why it is sound.
 #![allow(unsafe_code)]
 
 #[cfg(test)]

@@ -1,22 +1,23 @@
-//! Parts of finished files as memory, for commands that read them offline.
+//! Memory-mapped reads of immutable files, for offline commands.
 //!
-//! A page that cannot be read ends the process with SIGBUS. So all pages are read before their
-//! use, which reports an error instead. That pins no page, so a running node maps nothing.
+//! Touching an unreadable page raises SIGBUS, so all pages are populated up front, which returns an
+//! error instead. They can still be evicted later, so a running node never maps files.
 
 use memmap2::{Advice, Mmap, MmapOptions};
 use std::io;
 use std::ops::Deref;
 use std::os::fd::OwnedFd;
 
-/// Bytes of a file that nobody changes any more.
+/// A read-only mapping of part of a file that is no longer written.
 #[derive(Debug)]
 pub struct Mapped(Mmap);
 
 impl Mapped {
-    /// Maps `bytes` from `start` on, and reads them.
+    /// Maps `bytes` bytes at position `start` and populates the pages.
     ///
     /// # Errors
-    /// If a block is bad, the file is shorter, or Linux is older than 5.14. A read tells more.
+    /// Fails on a bad block, a short file or Linux older than 5.14. An ordinary read gives a more
+    /// specific error.
     pub fn of_finished(file: &OwnedFd, start: u64, bytes: usize) -> io::Result<Self> {
         // SAFETY: a finished file keeps its length and its bytes. A repair puts right bytes in
         // place of wrong ones, and readers check all bytes with bounds and a CRC.

@@ -1,14 +1,14 @@
-//! Host names: how the C library resolves them, and sockets for all of their addresses.
+//! Configures name resolution, and binds listeners to all addresses of a host.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 
-/// Listens on each address of `host` that this machine has. The list is never empty. An empty host
-/// means all interfaces. With port 0, all sockets get the same free port.
+/// Listens on every local address of `host` and returns at least one socket. An empty host means
+/// all interfaces. With port 0, all sockets get the same free port.
 ///
 /// # Errors
-/// The name cannot be resolved, none of its addresses can be bound, or the port is in use at one of
-/// them. Some clients would reach another process then.
+/// Fails if the name does not resolve or no address can be bound. Also fails if the port is in use
+/// on any address, since some clients would reach another process.
 pub fn bind_all(host: &str, port: u16) -> io::Result<Vec<TcpListener>> {
     if !host.is_empty() {
         return bind_each((host, port).to_socket_addrs()?.collect());
@@ -43,9 +43,11 @@ fn bind_each(addresses: Vec<SocketAddr>) -> io::Result<Vec<TcpListener>> {
     }
 }
 
-/// Limits a static program to `/etc/hosts` and DNS. Other programs are not affected.
+/// Restricts name resolution to `/etc/hosts` and DNS in a binary that links glibc statically. Does
+/// nothing in other builds.
 ///
-/// glibc would load the host's modules of `nsswitch.conf`, which need the host's release of glibc.
+/// glibc would otherwise load the NSS modules in `nsswitch.conf`, which require the host's glibc
+/// version.
 pub fn use_built_in_resolver() {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     {

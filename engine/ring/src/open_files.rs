@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the soft limit of open files as far as it goes. Returns the new limit.
+/// Raises the soft limit on open files to the hard limit, and returns the limit now in effect.
 #[doc(hidden)]
 #[must_use]
 pub fn raise_open_files_limit() -> usize {

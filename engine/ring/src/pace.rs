@@ -1,19 +1,20 @@
-//! Lets the thread that makes a snapshot sleep as its [`Pacer`] says.
+//! Rate-limits the snapshot thread with a [`Pacer`].
 
 use quorate_raft::Pacer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// Compaction passes the state and twice the log, and has to be faster than the log grows.
+/// Snapshot bytes allowed per appended byte. Compaction passes over the state once and the log
+/// twice, and must outpace the log's growth.
 const TIMES_APPENDED: u64 = 6;
 
-/// Bytes that were appended since the start of the node.
+/// A shared counter of the bytes appended since the node started.
 #[derive(Clone, Debug, Default)]
 pub struct Appended(Arc<AtomicU64>);
 
 impl Appended {
-    /// So many more.
+    /// Adds `bytes` to the counter.
     pub fn add(&self, bytes: usize) {
         self.0.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -23,7 +24,7 @@ impl Appended {
     }
 }
 
-/// Holds the work on one snapshot up.
+/// A rate limiter for creating one snapshot.
 pub struct SnapshotPace {
     appended: Appended,
     seen: u64,
@@ -31,9 +32,9 @@ pub struct SnapshotPace {
     pacer: Pacer,
 }
 
-#[allow(clippy::disallowed_methods)] // a thread for nothing else
+#[allow(clippy::disallowed_methods)] // runs on a dedicated thread
 impl SnapshotPace {
-    /// At full speed until something is appended.
+    /// Creates a limiter that allows full speed until something is appended.
     #[must_use]
     pub fn new(appended: Appended) -> Self {
         Self {
@@ -44,7 +45,7 @@ impl SnapshotPace {
         }
     }
 
-    /// So many bytes were read or written. Waits until it is the next one's turn.
+    /// Accounts for `bytes` of I/O and sleeps until the rate limit allows more.
     pub fn pass(&mut self, bytes: u64) {
         let mut unspent = bytes;
         loop {

@@ -1,8 +1,8 @@
-//! Shared bytes that leave in one send, without a copy in user space.
+//! Vectored sends of shared buffers, without copying in user space.
 
 use bytes::Bytes;
 
-/// The parts of one send, and their description for the kernel.
+/// The buffers of a vectored send and the `msghdr` that describes them.
 pub(crate) struct Parts {
     pub(crate) bytes: Vec<Bytes>,
     vectors: Vec<libc::iovec>,
@@ -14,7 +14,7 @@ unsafe impl Send for Parts {}
 
 impl Parts {
     pub(crate) fn new(bytes: Vec<Bytes>) -> Box<Self> {
-        // SAFETY: zeros are a message without an address, data and flags.
+        // SAFETY: an all-zero `msghdr` is a valid empty message.
         let header = unsafe { std::mem::zeroed() };
         Box::new(Self {
             bytes,
@@ -23,7 +23,7 @@ impl Parts {
         })
     }
 
-    /// The message is valid while this value stays in its box.
+    /// Builds the `msghdr` and returns a pointer that is valid while this value stays in its box.
     pub(crate) fn message(&mut self) -> *const libc::msghdr {
         let vector = |part: &Bytes| libc::iovec {
             iov_base: part.as_ptr().cast_mut().cast(),

@@ -1,8 +1,10 @@
-//! The ring: operations go in by value, completions hand everything back.
+//! The engine-independent ring API.
 //!
-//! Pushing an operation only queues it. [`Ring::turn`] starts all that was pushed, waits as told,
-//! and collects what ended. Which [`Engine`] does it shows in nothing but speed: operations,
-//! completions, ownership of buffers and what a flush promises are the same.
+//! Methods such as `send` and `write` take a buffer by value and only queue the operation.
+//! [`Ring::turn`] submits the queue, waits and collects completions, which return the buffers. Each
+//! operation carries a `user` tag by which the caller recognizes its completion.
+//!
+//! Both engines provide the same operations, ownership rules and durability.
 
 use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters, Wait};
@@ -19,20 +21,20 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-/// The longest quiet send: what it holds until its caller hears of it is not missed.
+/// Maximum size of a quiet send. Its buffer is returned late, so it must not tie up much memory.
 const QUIET_BYTES_MAX: usize = 4 * 1024;
 
-/// A loop's I/O and everything its operations own. Belongs to the thread that opened it (an
-/// io_uring has a single issuer), hence not `Send`.
+/// An event loop's I/O queue, which owns all operations in flight. It is not `Send`, because only
+/// the thread that created an io_uring may submit to it.
 ///
-/// Dropping it cancels what is in flight and waits for the kernel to let go of the buffers; those
-/// it still holds after two seconds are leaked.
+/// Dropping it cancels pending operations and waits for the kernel to release their buffers.
+/// Buffers still held after two seconds are leaked.
 pub struct Ring {
     backend: Backend,
     _single_issuer: PhantomData<*const ()>,
 }
 
-/// The engines, told apart by a branch per call: cheaper than a virtual call, and none per record.
+/// The I/O engine behind a ring. Enum dispatch is cheaper than a virtual call.
 enum Backend {
     Uring(Uring),
     Threads(Threads),
@@ -42,7 +44,7 @@ impl Ring {
     /// Opens a ring for the calling thread.
     ///
     /// # Errors
-    /// See [`RingError`]; its text names cause and remedy.
+    /// Returns a [`RingError`] that explains the cause and the remedy.
     pub fn new(config: &RingConfig) -> Result<Ring, RingError> {
         let backend = match config.engine {
             Engine::Uring => Backend::Uring(Uring::new(config)?),
@@ -54,8 +56,8 @@ impl Ring {
         })
     }
 
-    /// Accepts connections until told otherwise: an `Accepted` for each, and `AcceptEnded` when the
-    /// kernel stops (an error such as EMFILE, or a full queue). The caller then accepts again.
+    /// Starts accepting connections, yielding `Accepted` for each. Cancellation or an error such as
+    /// `EMFILE` yields `AcceptEnded`, after which the caller may accept again.
     pub fn accept(&mut self, listener: &Arc<OwnedFd>, user: u64) {
         self.push(
             Op::Accept {
@@ -80,10 +82,10 @@ impl Ring {
         );
     }
 
-    /// Receives into `buf` behind its length, at most up to its capacity.
+    /// Receives into the spare capacity of `buf`.
     ///
     /// # Panics
-    /// If `buf` has no spare capacity: the response could not be told from the end of the stream.
+    /// Panics if `buf` is full, because the result would be indistinguishable from end of stream.
     pub fn recv(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         assert!(buf.capacity() > buf.len(), "no room to receive into");
         self.push(
@@ -96,30 +98,27 @@ impl Ring {
         );
     }
 
-    /// Sends the next bytes of `buf[from..]`: 64 KiB, or all that is left, unless the connection
-    /// breaks. The completion says how many; who has more to send goes on from there, so that
-    /// others have their turn in between. Never raises SIGPIPE.
+    /// Sends up to 64 KiB of `buf[from..]`. The caller sends any remainder after the completion,
+    /// which lets other work interleave. Never raises SIGPIPE.
     ///
     /// # Panics
-    /// If `from` is beyond the end of `buf`.
+    /// Panics if `from` is beyond the end of `buf`.
     pub fn send(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, from: usize, user: u64) {
         assert!(from <= buf.len(), "send from {from} of {}", buf.len());
         self.push_send(socket, buf, from, user, false);
     }
 
-    /// Sends `buf` as [`Self::send`] does, for callers who do not wait for the end of it. The end
-    /// of a short send that the kernel takes at once does not end a wait: it comes with the next
-    /// completion of anything else, or when the wait is over.
+    /// Sends `buf` without waking the loop if the send is short and succeeds immediately. The
+    /// completion is then delivered with the next event, or when the wait ends.
     ///
-    /// A message to a peer is mostly taken by the kernel at once, and a turn of the loop for
-    /// nothing but this news costs as much as one that does something.
+    /// Most messages to peers succeed immediately, so this saves a loop iteration for each.
     pub fn send_quietly(&mut self, socket: &Arc<OwnedFd>, buf: Vec<u8>, user: u64) {
         let quiet = buf.len() <= QUIET_BYTES_MAX;
         self.push_send(socket, buf, 0, user, quiet);
     }
 
-    /// Sends as much of `parts` as the socket takes, and waits only if it takes nothing. The
-    /// completion has the count, and an empty buffer.
+    /// Sends as much of `parts` as the socket accepts, waiting only if it accepts nothing. The
+    /// completion has the byte count and an empty buffer.
     #[doc(hidden)]
     pub fn send_parts(&mut self, socket: &Arc<OwnedFd>, parts: Vec<Bytes>, user: u64) {
         let (socket, parts) = (socket.clone(), Parts::new(parts));
@@ -144,11 +143,11 @@ impl Ring {
         self.push(send, user, false);
     }
 
-    /// Writes all of `buf` at byte `position`. With `link`, the next operation pushed starts only
-    /// when this one has written everything, and ends with ECANCELED otherwise.
+    /// Writes `buf` at byte `position`. With `link`, the next queued operation starts only after
+    /// this one fully succeeds, and otherwise fails with `ECANCELED`.
     ///
     /// # Panics
-    /// If a chain of links grows longer than the submission queue.
+    /// Panics if a linked chain is longer than the submission queue.
     pub fn write(
         &mut self,
         file: &Arc<OwnedFd>,
@@ -169,7 +168,7 @@ impl Ring {
         );
     }
 
-    /// Like [`Ring::write`], durable when it completes (RWF_DSYNC).
+    /// Writes like [`Ring::write`], but the data is durable on completion (`RWF_DSYNC`).
     pub fn write_dsync(
         &mut self,
         file: &Arc<OwnedFd>,
@@ -190,21 +189,21 @@ impl Ring {
         );
     }
 
-    /// Makes durable what was written to `file` by operations that completed before this one was
-    /// submitted, or that are linked before it. Ends a chain.
+    /// Flushes `file` to disk. This covers writes that completed before submission or are linked
+    /// before it. A flush always ends a linked chain.
     pub fn fdatasync(&mut self, file: &Arc<OwnedFd>, user: u64) {
         self.push(Op::Flush { file: file.clone() }, user, false);
     }
 
-    /// Tells the kernel of buffers that will be written from again and again, so that it need not
-    /// look up their pages each time. They are locked in memory (RLIMIT_MEMLOCK counts them) until
-    /// the ring is gone. To be called once at most. Nothing else changes, and without io_uring
-    /// nothing at all.
+    /// Registers frequently written buffers with io_uring, so that the kernel need not look up
+    /// their pages for each write. They count against `RLIMIT_MEMLOCK` until the ring is dropped.
+    /// Does nothing on the thread engine.
     ///
     /// # Errors
-    /// Mostly ENOMEM, when the limit is too low. The buffers work all the same.
+    /// Typically `ENOMEM` if the limit is too low. The buffers remain usable.
+    ///
     /// # Panics
-    /// If it is called a second time.
+    /// Panics if buffers are already registered.
     pub fn register_buffers(&mut self, bufs: &mut [&mut AlignedBuf]) -> io::Result<()> {
         match &mut self.backend {
             Backend::Uring(uring) => uring.register_buffers(bufs),
@@ -212,8 +211,8 @@ impl Ring {
         }
     }
 
-    /// Has the kernel's workers begin all writes to files. Otherwise the submitting call begins
-    /// them, which is quicker, but waits wherever the file system does.
+    /// Offloads all file writes to kernel worker threads. Starting them inline is faster, but
+    /// blocks the loop whenever the file system blocks.
     #[doc(hidden)]
     pub fn write_in_workers(&mut self) {
         if let Backend::Uring(uring) = &mut self.backend {
@@ -221,12 +220,12 @@ impl Ring {
         }
     }
 
-    /// Tells the kernel of the file that most disk operations will work on, in place of the last
-    /// one told of. That one stays open until then. Nothing else changes, and while disk operations
-    /// are under way nothing at all.
+    /// Registers the most frequently used file with io_uring, replacing the previous one. A
+    /// registered file stays open until replaced. Registration is skipped while disk operations are
+    /// in flight.
     ///
     /// # Errors
-    /// What the kernel says. The file works all the same.
+    /// Returns the kernel's error. The file remains usable.
     pub fn register_file(&mut self, file: &Arc<OwnedFd>) -> io::Result<()> {
         match &mut self.backend {
             Backend::Uring(uring) => uring.register_file(file),
@@ -234,7 +233,7 @@ impl Ring {
         }
     }
 
-    /// Reads into `buf` from byte `position`, up to all of it.
+    /// Reads up to `buf.len()` bytes at byte `position`.
     pub fn read(&mut self, file: &Arc<OwnedFd>, position: u64, buf: AlignedBuf, user: u64) {
         self.push(
             Op::Read {
@@ -247,9 +246,9 @@ impl Ring {
         );
     }
 
-    /// Cancels the socket operations of `user`. Each still completes exactly once: with ECANCELED,
-    /// or with its result if it was faster. Disk operations run to their end: half a group of them
-    /// is of no use.
+    /// Cancels the socket operations tagged `user`. Each still completes once, with `ECANCELED` or
+    /// its real result. Disk operations are never cancelled, since a partial write group is
+    /// useless.
     pub fn cancel_all_of(&mut self, user: u64) {
         match &mut self.backend {
             Backend::Uring(uring) => uring.cancel_all_of(user),
@@ -257,15 +256,19 @@ impl Ring {
         }
     }
 
-    /// Submits all that was pushed, waits as `wait` says unless something ended already, and
-    /// appends what ended to `out`. May return early with nothing, and does so after a signal or a
-    /// wake-up: whatever was handed over before [`Waker::wake`] is visible after a waiting turn.
+    /// Submits queued operations, waits according to `wait` if none has completed, and appends
+    /// completions to `out`.
+    ///
+    /// May return without completions, for example after a signal or wake-up. Data published before
+    /// [`Waker::wake`] is visible after the wait.
     ///
     /// # Errors
-    /// The kernel refuses the ring itself (EBADF, EPERM, ...): no operation is lost by that, but
-    /// nothing more can be expected of this ring. Passing failures are retried by the next turn.
+    /// Fails if the kernel rejects the ring itself (`EBADF`, `EPERM`, ...). Operations are
+    /// retained, but the ring should be considered dead. Transient failures are retried by the next
+    /// call.
+    ///
     /// # Panics
-    /// If the last operation pushed was linked to a next one that never came.
+    /// Panics if the last queued operation has `link` set.
     pub fn turn(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
         match &mut self.backend {
             Backend::Uring(uring) => uring.turn(wait, out),
@@ -273,16 +276,16 @@ impl Ring {
         }
     }
 
-    /// Submits what was pushed, ahead of the next turn, for a loop that has something long to do
-    /// before it. As much as the submission queue takes; if the kernel takes none the next turn
-    /// tries again. Nothing is waited for, and with threads nothing is done.
+    /// Submits queued operations early, without waiting, so that they overlap with a long
+    /// computation. Anything left over is submitted by the next [`Ring::turn`]. Does nothing on the
+    /// thread engine.
     pub fn submit(&mut self) {
         if let Backend::Uring(uring) = &mut self.backend {
             uring.submit();
         }
     }
 
-    /// A handle by which any thread ends this ring's waits.
+    /// Returns a handle with which any thread can interrupt this ring's wait.
     pub fn waker(&self) -> Waker {
         match &self.backend {
             Backend::Uring(uring) => uring.waker(),
@@ -290,7 +293,7 @@ impl Ring {
         }
     }
 
-    /// What was done so far.
+    /// Returns the ring's activity counters.
     pub fn counters(&self) -> Counters {
         match &self.backend {
             Backend::Uring(uring) => uring.counters(),
@@ -298,7 +301,7 @@ impl Ring {
         }
     }
 
-    /// Which engine it stands on.
+    /// Returns the I/O engine in use.
     pub fn engine(&self) -> Engine {
         match &self.backend {
             Backend::Uring(_) => Engine::Uring,
@@ -315,24 +318,24 @@ impl Ring {
     }
 }
 
-/// Finds out whether an io_uring can be opened and used, and closes it again. For start-up checks,
-/// before anything on disk is touched.
+/// Checks that io_uring is usable by opening a temporary ring. Intended for startup checks.
 ///
 /// # Errors
-/// What [`Ring::new`] returns, and what the first system call on the ring returns.
+/// Returns the error from [`Ring::new`] or from the ring's first system call.
 pub fn probe() -> Result<(), RingError> {
     let mut ring = Ring::new(&RingConfig {
         engine: Engine::Uring,
         entries: ENTRIES_MIN,
         ..RingConfig::default()
     })?;
-    // The first turn submits the read that wakers complete, so it does enter the kernel.
+    // The first call submits the wake-up read, so it really enters the kernel.
     ring.turn(Wait::No, &mut Vec::new())
         .map_err(|error| explain("io_uring_enter", error))
 }
 
 impl RingConfig {
-    /// The default, but on threads where io_uring is forbidden: for tests that need any ring.
+    /// Returns the default configuration, falling back to the thread engine if io_uring is
+    /// unavailable. Intended for tests.
     #[doc(hidden)]
     #[must_use]
     pub fn available() -> Self {

@@ -1,11 +1,11 @@
-//! Where operations live while the kernel has them, each under a key that is never used twice.
+//! A slab that keeps operations alive while the kernel uses them.
 //!
-//! A key is a slot's index and its generation, so that a completion can't be taken for that of an
-//! operation that sits in the same slot later.
+//! A key combines a slot index with a generation, so that a stale completion cannot be mistaken for
+//! that of a later operation in the same slot.
 
 use crate::op::Op;
 
-/// Names one operation; travels through the kernel as `user_data`.
+/// An operation's identifier, passed through the kernel as `user_data`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Key {
     index: u32,
@@ -25,20 +25,21 @@ impl Key {
     }
 }
 
-/// An operation that was pushed and has not begun.
+/// An operation that is queued but not yet submitted.
 pub(crate) struct Pending {
     pub(crate) key: Key,
-    /// Whether the next one may start only when this one succeeded.
+    /// Whether the next operation may start only after this one succeeds.
     pub(crate) link: bool,
 }
 
-/// An operation with its caller's name for it.
+/// A stored operation with the caller's tag and its submission state.
 pub(crate) struct Slot {
     pub(crate) op: Op,
     pub(crate) user: u64,
-    /// Whether its entry is in the submission queue or beyond: the kernel may touch its memory.
+    /// Whether the operation has entered the submission queue, so that the kernel may access its
+    /// memory.
     pub(crate) submitted: bool,
-    /// The turn of the ring in which that was.
+    /// The ring iteration in which the operation was submitted.
     pub(crate) turn: u64,
 }
 
@@ -47,7 +48,7 @@ struct Place {
     slot: Option<Slot>,
 }
 
-/// All operations of a ring. Grows with them; never shrinks.
+/// The slab of a ring's operations. It grows on demand and never shrinks.
 #[derive(Default)]
 pub(crate) struct Slots {
     places: Vec<Place>,
@@ -96,8 +97,10 @@ impl Slots {
         u32::try_from(self.places.len() - 1).expect("fewer than 2^32 operations")
     }
 
+    /// Returns the slot for `key`.
+    ///
     /// # Panics
-    /// If `key` names no operation: the kernel completed one twice, or we mixed them up.
+    /// Panics if the key is stale, which indicates a duplicate or mismatched completion.
     #[inline(always)]
     pub(crate) fn get_mut(&mut self, key: Key) -> &mut Slot {
         let place = &mut self.places[key.index as usize];
@@ -105,7 +108,7 @@ impl Slots {
         place.slot.as_mut().expect("the slot is empty")
     }
 
-    /// Takes the operation out; its key is void from then on. Panics as `get_mut` does.
+    /// Removes an operation and invalidates its key. Panics if the key is stale.
     #[inline(always)]
     pub(crate) fn remove(&mut self, key: Key) -> Slot {
         self.free.push(key.index);
@@ -115,7 +118,7 @@ impl Slots {
         place.slot.take().expect("looked at it above")
     }
 
-    /// Keys of all operations that `matches` accepts.
+    /// Returns the keys of all operations that satisfy `matches`.
     pub(crate) fn find(&self, matches: impl Fn(&Slot) -> bool) -> Vec<Key> {
         let key = |(index, place): (usize, &Place)| {
             let found = place.slot.as_ref().is_some_and(&matches);

@@ -1,30 +1,29 @@
-//! What the kernel knows of a TCP connection.
+//! Reads a connection's delivery progress from `TCP_INFO`.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 
-/// Bytes of the kernel's `struct tcp_info` (linux/tcp.h) that are asked for. Linux has filled them
-/// since 4.6.
+/// Number of bytes to read from `struct tcp_info` (linux/tcp.h), available since Linux 4.6.
 const INFO_BYTES: usize = 148;
 
-/// Where the fields are in it.
+/// Byte offset of `tcpi_unacked` in `struct tcp_info`.
 const UNACKED_AT: usize = 24;
 const BYTES_ACKED_AT: usize = 120;
 const NOTSENT_BYTES_AT: usize = 144;
 
-/// How much of what was sent on a connection has reached the other end.
+/// The delivery progress of a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Delivered {
     /// Bytes that the other end has acknowledged since the connection was made.
     pub bytes: u64,
-    /// Nothing that the kernel was given is still on its way.
+    /// Whether all data written to the socket has been acknowledged.
     pub is_all: bool,
 }
 
-/// Asks the kernel how much has reached the other end of `socket`.
+/// Returns how much data the peer of `socket` has acknowledged.
 ///
 /// # Errors
-/// `socket` is no TCP socket, or the kernel is too old to know.
+/// Fails if `socket` is not a TCP socket or the kernel is too old.
 pub fn delivered(socket: &impl AsFd) -> io::Result<Delivered> {
     let mut info = [0_u8; INFO_BYTES];
     let mut length = INFO_BYTES as libc::socklen_t;
@@ -67,7 +66,7 @@ pub(crate) mod tests {
         let mut sender = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (mut receiver, _) = listener.accept().unwrap();
         let before = delivered(&sender).unwrap();
-        // More than all buffers take while nobody reads.
+        // Fill the socket buffers while the receiver is not reading.
         sender.set_nonblocking(true).unwrap();
         let bytes = vec![7; 1 << 20];
         let mut sent = 0;

@@ -1,17 +1,16 @@
-//! Waking a loop that sleeps in its ring, from any thread, without a system call when it is awake.
+//! Wakes a loop from another thread, with no system call unless the loop is asleep.
 //!
-//! The loop and its wakers share one word and one eventfd, which the ring always has a read on:
+//! The loop and its wakers share an atomic state and an eventfd that the ring waits on:
 //!
-//! 1. A waker swaps NOTIFIED in. If it finds ASLEEP it owes the loop a write to the eventfd; in
-//!    every other case the loop is yet to look at the word before it sleeps, and that is enough.
-//! 2. Before it sleeps the loop exchanges AWAKE for ASLEEP. If it finds NOTIFIED it does not sleep.
-//! 3. After it slept (or did not) it swaps AWAKE in. Whatever a waker did before its swap is
-//!    visible to the loop from here on.
+//! 1. A waker swaps in `NOTIFIED`. It writes to the eventfd only if the old state was `ASLEEP`.
+//! 2. Before sleeping, the loop changes `AWAKE` to `ASLEEP`. If it finds `NOTIFIED`, it does not
+//!    sleep.
+//! 3. Afterwards, the loop swaps in `AWAKE`. This makes everything that a waker did before step 1
+//!    visible.
 //!
-//! No wake-up is lost: a waker's swap comes either before step 2 (seen there), or between 2 and 3
-//! (the eventfd ends the sleep: the write comes after the swap, and a read stands on it), or after
-//! 3 (seen at the next step 2). A write that comes late, when the loop woke for another reason,
-//! ends a later sleep early, which is allowed.
+//! No wake-up is lost. A swap before step 2 prevents the sleep, one between steps 2 and 3 ends it
+//! through the eventfd, and one after step 3 prevents the next sleep. A delayed eventfd write can
+//! end a later sleep early, which is harmless.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -23,15 +22,15 @@ const AWAKE: u32 = 0;
 const ASLEEP: u32 = 1;
 const NOTIFIED: u32 = 2;
 
-/// Makes the current or the next wait of one ring return. Any thread may hold a clone.
+/// A cloneable handle that interrupts a ring's current or next wait from any thread.
 #[derive(Clone, Debug)]
 pub struct Waker {
     shared: Arc<WakeState>,
 }
 
 impl Waker {
-    /// Ends the ring's current wait, or keeps its next one from sleeping. Many calls may end one
-    /// wait together. After the ring is gone this does nothing.
+    /// Interrupts the ring's current wait, or prevents its next sleep. Multiple calls may be
+    /// coalesced. Does nothing once the ring is dropped.
     pub fn wake(&self) {
         if self.shared.word.swap(NOTIFIED, Ordering::AcqRel) == ASLEEP {
             self.shared.signal();
@@ -45,13 +44,14 @@ impl AsFd for WakeState {
     }
 }
 
-/// What a ring and its wakers share.
+/// The state shared by a ring and its wakers.
 #[derive(Debug)]
 pub(crate) struct WakeState {
     word: AtomicU32,
-    /// Blocking, so that the ring's read waits for a write instead of failing with EAGAIN.
+    /// The wake-up eventfd. It is blocking so that the ring's read waits instead of failing with
+    /// `EAGAIN`.
     eventfd: File,
-    /// Where the ring's read puts what it read. Nobody looks at it.
+    /// The destination of the eventfd read, whose value is unused.
     count: AtomicU64,
 }
 
@@ -81,12 +81,13 @@ impl WakeState {
         self.eventfd.as_raw_fd()
     }
 
-    /// Eight bytes for the kernel to write to, as long as the state lives.
+    /// Returns a pointer to the 8-byte read buffer, valid for as long as this state lives.
     pub(crate) fn count_ptr(&self) -> *mut u8 {
         self.count.as_ptr().cast()
     }
 
-    /// Step 2. False: a wake-up is waiting, do not sleep.
+    /// Marks the loop as asleep. Returns `false` if a wake-up is pending, in which case the loop
+    /// must not sleep.
     pub(crate) fn prepare_to_sleep(&self) -> bool {
         let old = self
             .word
@@ -94,7 +95,7 @@ impl WakeState {
         old.is_ok()
     }
 
-    /// Step 3. Returns whether somebody woke us.
+    /// Marks the loop as awake, and returns whether a wake-up was requested.
     pub(crate) fn awake(&self) -> bool {
         self.word.swap(AWAKE, Ordering::AcqRel) == NOTIFIED
     }
@@ -104,7 +105,7 @@ impl WakeState {
         self.word.load(Ordering::Relaxed) == ASLEEP
     }
 
-    /// A look without consequences, for a loop that spins.
+    /// Returns whether a wake-up is pending, without consuming it.
     pub(crate) fn is_notified(&self) -> bool {
         self.word.load(Ordering::Relaxed) == NOTIFIED
     }

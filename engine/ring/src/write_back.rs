@@ -3,11 +3,11 @@
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 
-/// Waits until the disk has taken these bytes. They are not durable yet. Where the call is
-/// forbidden or unknown, it does nothing.
+/// Writes a range of the page cache to the device and waits, without making it durable. Does
+/// nothing if `sync_file_range` is unavailable.
 ///
 /// # Errors
-/// A failed write. The next fsync may not report it again.
+/// Returns write errors, which a later fsync may not report again.
 pub fn write_back(file: &OwnedFd, start: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
     let (start, bytes) = (start.cast_signed(), bytes.cast_signed());

@@ -1,8 +1,8 @@
-//! Disk operations: a small pool of threads, each in one blocking system call at a time.
+//! A small thread pool that performs disk operations with blocking system calls.
 //!
-//! A chain of linked operations runs on one thread, in order, and stops at the first that fails or
-//! falls short, as io_uring's links do. Results are posted when the call has returned, never
-//! before: a flush that is reported has happened. Nothing is tried again here.
+//! A linked chain runs in order on one thread and stops at the first failed or short operation,
+//! like io_uring's links. Results are posted only after the call returns, so a reported flush has
+//! really happened. Nothing is retried.
 
 use crate::completion::{Completion, CompletionKind};
 use crate::op::Op;
@@ -14,36 +14,36 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// Threads of a pool: one for each of the two writes of a group. More would only wait.
+/// Maximum pool size: one thread for each of a write group's two writes.
 const WORKERS_MAX: usize = 2;
 
-/// How long dropping a pool waits for the calls that run.
+/// How long dropping the pool waits for running system calls.
 const DROP_WAIT: Duration = Duration::from_secs(2);
 
-/// A disk operation on its way.
+/// A disk operation queued for the pool.
 pub(crate) struct Step {
     pub(crate) op: Op,
     pub(crate) user: u64,
-    /// Whether the next one may start only when this one succeeded in full.
+    /// Whether the next operation may start only after this one fully succeeds.
     pub(crate) link: bool,
 }
 
-/// A loop's end of its pool.
+/// A loop's handle to its disk thread pool.
 pub(crate) struct Disk {
     shared: Arc<Shared>,
     workers: Vec<JoinHandle<()>>,
-    /// Handed over and not collected.
+    /// Number of submitted operations whose results have not been collected.
     in_flight: usize,
-    /// Taken from the pool, to be handed out. Keeps its memory.
+    /// A reusable buffer for collecting results.
     collected: Vec<Completion>,
 }
 
-/// What a loop and its threads share.
+/// The state shared by a loop and its disk threads.
 struct Shared {
     queue: Mutex<Queue>,
-    /// Something was queued, or all are to stop.
+    /// Signalled when work is queued or the pool is stopping.
     wanted: Condvar,
-    /// A thread has ended.
+    /// Signalled when a worker exits.
     ended: Condvar,
     results: Mutex<Vec<Completion>>,
     waker: Waker,
@@ -51,7 +51,7 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    /// Whole chains, one behind the other.
+    /// Queued operations, which always form complete linked chains.
     steps: VecDeque<Step>,
     idle: usize,
     running: usize,
@@ -59,7 +59,7 @@ struct Queue {
 }
 
 impl Disk {
-    /// A pool without threads yet; `waker` wakes the loop that collects.
+    /// Creates an empty pool that wakes the loop through `waker` when results are ready.
     pub(crate) fn new(waker: Waker) -> Disk {
         Disk {
             shared: Arc::new(Shared {
@@ -75,8 +75,8 @@ impl Disk {
         }
     }
 
-    /// Hands whole chains over. If there is no thread and none can be started, they end with that
-    /// error.
+    /// Queues complete chains. If no worker exists and none can be spawned, they fail with the
+    /// spawn error.
     pub(crate) fn submit(&mut self, steps: &mut Vec<Step>, out: &mut Vec<Completion>) {
         if steps.is_empty() {
             return;
@@ -96,7 +96,10 @@ impl Disk {
         }
     }
 
-    /// Starts threads while there are more chains than idle ones. One is enough to go on.
+    /// Spawns worker threads until `chains` of them are available or the pool is at its size limit.
+    /// A chain is a sequence of linked disk operations that one thread runs in order.
+    ///
+    /// Fails only if spawning fails and the pool has no thread at all.
     fn ensure_workers(&mut self, chains: usize) -> io::Result<()> {
         let idle = self.shared.queue().idle;
         let missing = chains.saturating_sub(idle);
@@ -126,7 +129,7 @@ impl Disk {
         self.workers.len()
     }
 
-    /// Appends what has ended.
+    /// Appends the finished operations to `out`.
     pub(crate) fn collect(&mut self, out: &mut Vec<Completion>) {
         if self.in_flight == 0 {
             return;
@@ -160,7 +163,7 @@ impl Shared {
         lock(&self.queue)
     }
 
-    /// A thread's life.
+    /// Runs a worker's main loop.
     fn work(&self) {
         let mut chain = Vec::new();
         let mut ended = Vec::new();
@@ -173,7 +176,7 @@ impl Shared {
         self.ended.notify_all();
     }
 
-    /// Waits for a chain. False: the pool stops.
+    /// Waits for the next linked chain. Returns `false` if the pool is stopping.
     fn next_chain(&self, chain: &mut Vec<Step>) -> bool {
         let mut queue = self.queue();
         queue.idle += 1;
@@ -192,7 +195,7 @@ impl Shared {
     }
 }
 
-/// A poisoned lock is as good as any: no code that may panic runs under it.
+/// Locks `mutex`, ignoring poisoning because no critical section can panic.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|error| error.into_inner())
 }
@@ -209,7 +212,7 @@ fn run_chain(chain: &mut Vec<Step>, ended: &mut Vec<Completion>) {
     }
 }
 
-/// One system call; a count or a negated errno.
+/// Performs the operation's system call, and returns a byte count or negated errno.
 fn carry_out(op: &mut Op) -> i32 {
     let result = match op {
         Op::Write {

@@ -1,5 +1,4 @@
-//! Tests of what only this engine does: descriptors that change hands, listeners with more than one
-//! go takes, threads that come and go.
+//! Tests specific to the thread engine: descriptor reuse, the accept limit and the worker pool.
 
 use super::*;
 use crate::buffer::AlignedBuf;
@@ -34,8 +33,7 @@ fn receive(ring: &mut Threads, socket: &Arc<OwnedFd>, user: u64) {
 }
 
 fn a_descriptor_number_that_is_used_again_is_watched_again() {
-    // Epoll forgets a socket when it is closed; whoever thinks that the number is still watched
-    // waits for ever.
+    // epoll drops a closed socket, so assuming that its number is still registered would hang.
     let mut ring = Threads::new().unwrap();
     let mut numbers = Vec::new();
     let mut used_again = 0;

@@ -37,7 +37,7 @@ impl Uring {
     }
 }
 
-/// A file that is gone when closed.
+/// Creates an anonymous in-memory file.
 fn scratch_file() -> Arc<OwnedFd> {
     // SAFETY: the name is a NUL-terminated constant.
     let fd = unsafe { libc::memfd_create(c"ring".as_ptr(), libc::MFD_CLOEXEC) };
@@ -79,8 +79,8 @@ fn contents(file: &Arc<OwnedFd>) -> Vec<u8> {
 }
 
 fn failed_enter_keeps_the_operation_and_its_buffer() {
-    // An entry that is queued when io_uring_enter fails is executed by a later one. Whoever frees
-    // its buffer on the error lets the kernel write foreign memory to disk.
+    // An entry left queued by a failed `io_uring_enter` is executed later. Freeing its buffer on
+    // the error would write unrelated memory to disk.
     for errno in [
         libc::EAGAIN,
         libc::EBUSY,
@@ -187,7 +187,7 @@ fn an_interrupted_receive_is_made_again_with_its_buffer() {
     let (ours, theirs) = std::os::unix::net::UnixStream::pair().unwrap();
     let (mut ring, socket) = (tiny(), Arc::new(OwnedFd::from(theirs)));
     ring.recv(&socket, Vec::with_capacity(100), 7);
-    // As if the kernel had taken it in and a signal had ended it.
+    // Simulate a submitted receive that a signal interrupted.
     let key = ring.backlog.pop_front().unwrap().key;
     ring.slots.get_mut(key).submitted = true;
     ring.in_flight += 1;
@@ -259,9 +259,9 @@ fn disk_operations_never_exceed_the_completion_queue() {
 }
 
 fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
-    // A waker found the loop asleep and was held up before its write; the loop woke for another
-    // reason. The write then completes the standing read while the loop is awake, and a loop that
-    // sleeps without a new read can't be woken.
+    // A waker saw the loop asleep, but its eventfd write arrived after the loop had woken for
+    // another reason. That consumes the pending read, so the loop must arm a new one before
+    // sleeping.
     let mut ring = tiny();
     let mut out = Vec::new();
     ring.turn(Wait::No, &mut out).unwrap();

@@ -1,10 +1,10 @@
-//! Runs tests that need something of the machine, such as io_uring.
+//! A harness for tests with host requirements, such as io_uring.
 //!
-//! A test that lacks it counts as ignored, with the reason in its line. The harness of the standard
-//! library cannot do that, so these tests stand in lists instead of having `#[test]`. The compiler
-//! warns of a test that no list names. With `WHOLE_MACHINE=1`, a lack is a failure.
+//! A test whose requirement is not met is reported as ignored, with the reason, or fails if
+//! `WHOLE_MACHINE=1`. The standard harness cannot decide that at runtime, so tests are listed
+//! explicitly. An unlisted test causes a dead-code warning.
 //!
-//! Test programs of other packages include this file too.
+//! Test binaries of other crates include this file too.
 
 #![allow(dead_code, unused_macros)] // each test program uses a part
 
@@ -14,30 +14,31 @@ use std::panic::{UnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
 use std::thread;
 
-/// Says why a test cannot run here.
+/// A check of a host requirement, which returns the reason if it is not met.
 pub type Need = fn() -> Result<(), String>;
 
-/// Each machine has it.
+/// The requirement of tests that run on any host.
 pub const NOTHING: Need = || Ok(());
 
-/// The kernel has io_uring, and this process may use it.
+/// The requirement that this process can use io_uring.
 pub const IO_URING: Need =
     || quorate_ring::probe().map_err(|error| format!("needs io_uring: {}", brief(&error)));
 
-/// An error without its advice.
+/// Returns an error's message without the trailing advice.
 pub fn brief(error: &impl ToString) -> String {
     let text = error.to_string();
     let end = [" (", ". "].iter().filter_map(|mark| text.find(mark)).min();
     text[..end.unwrap_or(text.len())].to_owned()
 }
 
-/// The test `name` of `module`.
+/// Creates a test that runs only if `need` is met.
 pub fn trial(module: &str, name: &str, need: Need, test: impl FnOnce() + Send + 'static) -> Trial {
-    // Without the name of the program.
+    // Drop the crate name.
     let path = module.split("::").skip(1).chain([name]);
     Trial::ignorable_test(Vec::from_iter(path).join("::"), move || match need() {
         Ok(()) => {
-            // The end of an io_uring interrupts a later wait of its thread, so no test shares one.
+            // Closing an io_uring interrupts a later wait on the same thread, so each test gets a
+            // new thread.
             thread::spawn(test)
                 .join()
                 .unwrap_or_else(|panic| resume_unwind(panic));
@@ -48,7 +49,7 @@ pub fn trial(module: &str, name: &str, need: Need, test: impl FnOnce() + Send + 
     })
 }
 
-/// The named functions as tests with one need.
+/// Builds a list of tests that share one host requirement.
 macro_rules! tests {
     ($need:ident: $($name:ident),* $(,)?) => {
         vec![$(
@@ -57,7 +58,7 @@ macro_rules! tests {
     };
 }
 
-/// Each of the named functions takes an `Engine`, and becomes a test on io_uring and on threads.
+/// Builds two tests from each function, one per I/O engine.
 macro_rules! on_both_engines {
     ($($name:ident),* $(,)?) => {{
         use crate::harness::{IO_URING, NOTHING, trial};
@@ -70,7 +71,7 @@ macro_rules! on_both_engines {
     }};
 }
 
-/// Stands for `#[should_panic(expected = ...)]`.
+/// Asserts that `work` panics with a message containing `expected`.
 #[track_caller]
 pub fn assert_panics<T>(expected: &str, work: impl FnOnce() -> T + UnwindSafe) {
     let Err(panic) = catch_unwind(work) else {
@@ -81,7 +82,7 @@ pub fn assert_panics<T>(expected: &str, work: impl FnOnce() -> T + UnwindSafe) {
     assert!(text.contains(expected), "{text:?} lacks {expected:?}");
 }
 
-/// The `main` of a test program.
+/// Runs the listed tests according to the command-line arguments.
 pub fn run(lists: impl IntoIterator<Item = Vec<Trial>>) -> ExitCode {
     let mut arguments = Arguments::from_args();
     let threads = || std::env::var("RUST_TEST_THREADS").ok()?.parse().ok();

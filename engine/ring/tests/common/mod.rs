@@ -1,4 +1,4 @@
-//! What the tests of the ring share.
+//! Shared helpers for the ring tests.
 
 #![allow(dead_code)] // each test file uses some of it
 
@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longer than any wait of a test that passes.
+/// A timeout that a passing test never reaches.
 pub const PATIENCE: Wait = Wait::Until {
     timeout: Some(Duration::from_secs(20)),
 };
@@ -25,7 +25,7 @@ pub fn shared(fd: impl Into<OwnedFd>) -> Arc<OwnedFd> {
     Arc::new(fd.into())
 }
 
-/// Turns until `count` completions are there.
+/// Drives the ring until at least `count` completions have arrived.
 pub fn run(ring: &mut Ring, count: usize) -> Vec<Completion> {
     let mut out = Vec::new();
     for _ in 0..100_000 {
@@ -37,7 +37,7 @@ pub fn run(ring: &mut Ring, count: usize) -> Vec<Completion> {
     panic!("{} of {count} completions came", out.len());
 }
 
-/// Small, fast and seeded: the same numbers at each run (xorshift).
+/// A deterministic xorshift random number generator.
 pub struct Numbers(pub u64);
 
 impl Numbers {

@@ -36,12 +36,12 @@ fn open_direct(path: &Path) -> File {
     options.custom_flags(libc::O_DIRECT).open(path).unwrap()
 }
 
-/// A directory on a real disk: the build's own, since /tmp may be a tmpfs.
+/// Creates a temporary directory in the build directory, since `/tmp` may be a tmpfs.
 fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
-/// One of the operations that both sides carry out.
+/// A random write, performed both through the ring and with `pwrite`.
 struct Write {
     position: u64,
     len: usize,
@@ -112,7 +112,7 @@ fn registered_buffers_and_files_write_what_others_write(engine: Engine) {
     let mut registered = AlignedBuf::zeroed(4 * BLOCK as usize);
     ring.register_buffers(&mut [&mut registered]).unwrap();
     for (fill, file) in files.iter().enumerate().take(2) {
-        // In place of the one before, whose number must not be used any more.
+        // This replaces the previous file, which must no longer use the registered index.
         ring.register_file(file).unwrap();
         registered.set_len((fill + 1) * BLOCK as usize);
         registered.fill(fill as u8 + 1);
@@ -189,11 +189,11 @@ fn failed_write_returns_its_buffer_and_its_errno(engine: Engine) {
     assert!(buf.iter().all(|&byte| byte == 0xdd));
 }
 
-/// Where [`file_that_is_full`] ends. The kernel writes in steps that end at such a round offset,
-/// and refuses a whole step that would make the file longer.
+/// Size of [`file_that_is_full`]. It is highly aligned because the kernel writes in aligned chunks
+/// and rejects a whole chunk that would grow the file.
 const FULL_FILE_BYTES: u64 = 1 << 30;
 
-/// A file in memory that cannot grow: of two blocks at its last one, one is written.
+/// Creates an in-memory file that cannot grow, so that a write across its end is short.
 fn file_that_is_full() -> Arc<OwnedFd> {
     use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, ftruncate, memfd_create};
     let file = memfd_create("full", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING).unwrap();

@@ -1,6 +1,6 @@
-//! Where io_uring is forbidden, one clear sentence says so.
+//! Tests the error messages on hosts that forbid io_uring.
 //!
-//! Each case runs in a child process (this same test binary), since a seccomp filter stays.
+//! Each case runs in a child process, because a seccomp filter cannot be removed.
 
 #![allow(unsafe_code)] // prctl
 
@@ -9,7 +9,7 @@ use std::process::Command;
 
 const CASE: &str = "QUORATE_RING_FORBIDDEN_CASE";
 
-/// Answers `errno` to the system call `number`, lets all others through.
+/// Installs a seccomp filter that fails system call `number` with `errno`.
 fn install_filter(number: libc::c_long, errno: i32) {
     let statement = |code: u32, jt, jf, k| libc::sock_filter {
         code: code as u16,
@@ -52,7 +52,7 @@ fn install_filter(number: libc::c_long, errno: i32) {
     assert_eq!(result, 0);
 }
 
-/// What `probe` says in a process to which `case` ("CALL ERRNO") applies.
+/// Returns the message from `probe` in a child process with the filter `case` ("CALL ERRNO").
 fn message_in_child(case: &str) -> String {
     let this = std::env::current_exe().unwrap();
     let output = Command::new(this).env(CASE, case).output().unwrap();
@@ -63,7 +63,7 @@ fn message_in_child(case: &str) -> String {
     line.unwrap_or_else(|| panic!("{text}")).1.to_owned()
 }
 
-/// Whether this process is the child of a test. It has then printed what `probe` says.
+/// Runs the probe and returns `true` if this process is a test's child.
 pub fn serves_as_child() -> bool {
     let Ok(case) = std::env::var(CASE) else {
         return false;

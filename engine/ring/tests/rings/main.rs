@@ -1,5 +1,5 @@
-//! Rings at work on files, sockets and wake-ups, on both engines. One program for all these files,
-//! since each program of tests takes its time to link.
+//! Integration tests of files, sockets and wake-ups on both engines, in one binary to save link
+//! time.
 
 #[macro_use]
 #[path = "../common/harness.rs"]

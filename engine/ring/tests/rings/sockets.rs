@@ -180,7 +180,8 @@ fn connect_reaches_a_listener_and_hears_a_refusal(engine: Engine) {
     assert_eq!(error.raw_os_error(), Some(libc::ECONNREFUSED));
 }
 
-/// A listener that takes no connection any more, not even a request for one, and what fills it.
+/// Creates a listener with a full backlog, so that connects hang. Also returns the connections that
+/// fill it.
 fn deaf() -> (OwnedFd, SocketAddr, Vec<TcpStream>) {
     use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
@@ -194,8 +195,8 @@ fn deaf() -> (OwnedFd, SocketAddr, Vec<TcpStream>) {
     (socket, address, fill)
 }
 
-/// The next completion, which must come within 20 s: the kernel gives a connection that is
-/// begun anew up after two minutes.
+/// Returns the next completion, or panics after 20 s. A wrongly restarted connect would take two
+/// minutes to fail.
 fn run_briefly(ring: &mut Ring) -> Completion {
     let mut out = Vec::new();
     let patience = Wait::Until {
@@ -227,7 +228,7 @@ fn connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled(engine: En
         );
     };
     ends(&mut ring, &|_, socket| {
-        // Says ENOTCONN, and gives the connection up all the same.
+        // This returns `ENOTCONN` but still aborts the connect.
         let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both);
     });
     ends(&mut ring, &|ring, _| ring.cancel_all_of(1));
@@ -257,7 +258,7 @@ fn quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over(engine: Engi
     ring.send_quietly(&socket, b"ping".to_vec(), 2);
     let answering = thread::spawn(move || {
         ours.read_exact(&mut [0; 4]).unwrap();
-        // Nothing more comes: time for the ring to be asleep again.
+        // Give the ring time to go back to sleep.
         ours.set_read_timeout(Some(Duration::from_millis(50)))
             .unwrap();
         ours.read(&mut [0]).unwrap_err();
@@ -278,7 +279,7 @@ fn quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over(engine: Engi
     out.clear();
     ring.turn(Wait::Until { timeout }, &mut out).unwrap();
     assert_eq!(users(&out), [3]);
-    // Who is woken is not kept waiting by it.
+    // A quiet send must not delay a wake-up.
     ring.send_quietly(&socket, b"bye".to_vec(), 4);
     ring.waker().wake();
     ring.turn(PATIENCE, &mut out).unwrap();

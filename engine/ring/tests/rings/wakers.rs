@@ -23,8 +23,8 @@ pub fn all() -> Vec<crate::harness::Trial> {
 
 const ROUNDS: u64 = 20_000;
 
-/// The loop answers each number put before it; the other side waits for the response, then goes on.
-/// One lost wake-up and the loop sleeps out its patience.
+/// Wakes a loop repeatedly, waiting for its acknowledgement each time. A lost wake-up shows as a
+/// timeout.
 fn ping_pong(engine: Engine, wait: Wait, pause: impl Fn(u64)) {
     let (asked, answered) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let (send_waker, receive_waker) = mpsc::channel::<Waker>();
@@ -72,7 +72,7 @@ fn no_wake_up_is_lost_by_a_sleeping_loop(engine: Engine) {
 }
 
 fn no_wake_up_is_lost_at_the_moment_of_falling_asleep(engine: Engine) {
-    // Pauses of all lengths around the loop's way to sleep: the race's window is passed often.
+    // Vary the delay so that wake-ups often race with the loop going to sleep.
     ping_pong(engine, PATIENCE, |round| {
         (0..round % 400).for_each(|_| std::hint::spin_loop())
     });
@@ -106,7 +106,7 @@ fn many_wakers_at_once_end_one_wait(engine: Engine) {
         .for_each(|thread| thread.join().unwrap());
     ring.turn(PATIENCE, &mut Vec::new()).unwrap();
     assert_eq!(ring.counters().wakes, 1);
-    // Nobody calls any more: the next wait lasts as long as it was told to.
+    // With no further wake-ups, the next wait lasts its full timeout.
     let start = now();
     let timeout = Duration::from_millis(30);
     ring.turn(
