@@ -1,7 +1,7 @@
-//! Mistakes that the core can be told to make, so that the simulator can show that it finds them.
+//! Deliberate bugs (mutants) that can be injected to prove that the simulator detects them.
 //!
-//! There only with the feature `mutants`, which no package but the simulator asks for. Without it
-//! [`Raft::is_mutant`] is false when the code is compiled, and nothing of them is left.
+//! They require the `mutants` feature, which only the simulator enables. Without it,
+//! [`Raft::is_mutant`] is a constant `false` and the code is compiled out.
 #![cfg_attr(not(feature = "mutants"), allow(dead_code))]
 
 #[cfg(feature = "mutants")]
@@ -17,54 +17,56 @@ use crate::types::Offset;
 #[cfg(feature = "mutants")]
 use alloc::vec::Vec;
 
-/// A mistake of the core.
+/// A deliberate protocol bug that the simulator can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// The high watermark rises over records of an older epoch.
+    /// The leader commits records of an older epoch without a record of its own.
     CommitsOldEpoch,
-    /// The leader's own end counts before it is flushed.
+    /// The leader counts its own unflushed records towards a commit.
     LeaderCountsUnflushed,
     /// A follower acknowledges before it has flushed.
     FollowerAcknowledgesUnflushed,
-    /// What was flushed before a truncation counts for the log after it.
+    /// A follower applies its flushed offset from before a truncation to records appended after it.
     StaleFlushed,
-    /// A follower whose log diverges cuts all of it.
+    /// A follower with a diverging log truncates the whole log, including committed records.
     CutsCommitted,
     /// A replica raises its epoch before it asks for pre-votes.
     PreVoteRaisesEpoch,
-    /// A Fetch of an older epoch is refused, and counts.
+    /// A rejected Fetch from an older epoch still counts as an acknowledgement.
     DeposedFetchCounts,
     /// A leader needs no majority to keep leading.
     NoCheckQuorum,
-    /// A leader is sure to lead although another may have been elected.
+    /// A leader considers its lease valid even after it has expired.
     LeaseIgnored,
-    /// A leader serves reads within its lease, without a round of confirmation.
+    /// A leader serves reads without confirming its leadership with a majority.
     ReadNotConfirmed,
-    /// A pipelined Fetch of a session that is over counts.
+    /// The leader accepts a pipelined Fetch from a session that has ended.
     EndedSessionCounts,
-    /// A pipelined Fetch may take back what an earlier one of its session acknowledged.
+    /// The leader accepts a pipelined Fetch that acknowledges less than an earlier one in its
+    /// session.
     AcknowledgementTakenBack,
-    /// Records that come in a session are appended wherever they begin.
+    /// A follower appends pipelined records even if they leave a gap in its log.
     GapAppended,
-    /// A pipelined Fetch acknowledges what is not flushed.
+    /// A pipelined Fetch acknowledges unflushed records.
     PipelineAcknowledgesUnflushed,
-    /// A leader goes on in a new session where it was in the one before.
+    /// The leader starts a new pipelining session at the previous session's send position.
     SentOffsetKept,
-    /// Any process with a voter's id counts, whatever its data directory.
+    /// Any process with a voter's id is accepted, regardless of its data directory.
     StrayHeard,
-    /// Votes and leaders of processes with other voters count.
+    /// Messages from processes with a different voter list are accepted.
     OtherVotersHeard,
-    /// Every process with a voter's data directory counts, however many there are.
+    /// Several processes with copies of one voter's data directory are all accepted.
     CopyHeard,
-    /// A replica takes any epoch that it is told of.
+    /// A replica accepts an arbitrarily large epoch increase from a peer.
     EpochLeapTaken,
-    /// An observer waits for a silent leader for ever: it grants no pre-vote and starts no search.
+    /// An observer never gives up on a silent leader, so it neither grants pre-votes nor searches
+    /// for a new one.
     ObserverWaitsForEver,
     /// Without a leader, no replica finds a voter that was restarted at another address.
     MovedVotersLost,
-    /// A leader announces and writes advertised addresses that nobody has reached.
+    /// A leader announces and logs advertised addresses without verifying them.
     UnreachedAddressCounts,
-    /// No voter waits for the votes of others to be saved.
+    /// Election timers ignore how long votes take to persist.
     SlowVotesIgnored,
     /// A damaged snapshot is neither reported nor replaced.
     SnapshotNeverRepaired,
@@ -74,66 +76,82 @@ pub enum Mutant {
     UnknownLeaderRefused,
     /// A leader changes the voters before it has committed anything of its epoch.
     VotersChangedTooEarly,
-    /// A leader changes the voters while the change before is not committed.
+    /// A leader changes the voters before the previous change is committed.
     TwoChangesAtOnce,
-    /// A truncation leaves the voters that it cut off.
+    /// A voters record stays in effect after it is truncated from the log.
     TruncationKeepsVoters,
     /// A leader removes itself and goes on leading.
     LeaderRemovesItself,
-    /// Voters change although those that are left are no majority.
+    /// The voters are changed even if no majority of the new set is alive.
     MajorityNotChecked,
-    /// Voters change without a round of confirmation: a recent Fetch is enough.
+    /// A voter change relies on recent Fetches instead of checking that the voters still respond.
     ChangeNotConfirmed,
-    /// A replica becomes a voter that has not caught up.
+    /// A replica is promoted to voter before it has caught up.
     LaggardAdded,
     /// A new leader forgets the target of a reassignment.
     TargetForgotten,
-    /// A replica that is no voter gets records before they are committed.
+    /// Observers receive uncommitted records, so a removed voter learns of its removal too early.
     RemovalToldEarly,
-    /// New voters count only once the record that names them is committed.
+    /// A new voter set takes effect when it is committed instead of when it is appended.
     VotersCountLate,
-    /// A replica that starts counts the configured voters, whatever its log says.
+    /// A restarted replica uses the configured voters and ignores those in its log.
     StartForgetsVoters,
-    /// A leader hands over to a voter that is to be removed.
+    /// A leader transfers leadership to a voter that is being removed.
     LeavingVoterLeads,
     /// A leader that corrects an address forgets the reassignment.
     UpdateDropsTarget,
-    /// A replica with a voter's id and another data directory counts as that voter.
+    /// A replica with a voter's id but a different data directory is counted as that voter.
     OldKeyHeard,
-    /// A replica that hears its leader gives its vote to a stranger.
+    /// A replica with a live leader grants its vote to a non-voter.
     StrangerDeposesLeader,
-    /// A removed voter that hears the leader keeps it the leader.
+    /// Removed voters and other observers count towards the leader's lease.
     LeaseCountsRemoved,
-    /// A reassignment adds voters before it removes the dead.
+    /// A reassignment adds new voters before it removes dead ones.
     DeadRemovedLast,
-    /// Voters move to the log although the directory of one is not known.
+    /// An upgrade skips the check that every voter has reported its directory id.
     UpgradeWithoutDirectory,
-    /// A single change is taken while a reassignment is under way.
+    /// A single voter change is accepted during a reassignment.
     ChangeDuringReassignment,
-    /// A replica tells no histories apart, and forgets at a start what is committed.
+    /// A replica does not check whether a peer's log is unrelated to its own, and ignores its
+    /// persisted committed offset.
     HistoryIgnored,
-    /// A voter counts that was emptied and formatted with its old directory id.
+    /// A voter is accepted after it was wiped and reformatted with its old directory id.
     EmptiedVoterHeard,
-    /// A leader switches the format before every voter has stored the new version.
+    /// A leader switches to a new log format before every voter has persisted the new format
+    /// version.
     GateSkipped,
-    /// A majority of empty voters begins a quorum that should wait for all of them.
+    /// A majority of empty voters bootstraps a quorum that should require all of them.
     MajorityFounds,
     /// The names of quorums are not compared.
     NameIgnored,
-    /// A node that joins votes before a leader has admitted it.
+    /// A node that is joining a quorum votes before a leader has accepted its data directory as a
+    /// member.
     JoinerVotes,
-    /// The gap after a backup does not follow the clock.
+    /// The offset gap after a restore ignores the wall clock.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     GapIgnoresClock,
-    /// A leader takes its own epoch for the gap, and not that of the first record.
+    /// The offset gap after a restore is derived from the current leader's epoch instead of the
+    /// first record's.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     GapOfLastLeader,
-    /// A voter drops its log before it has stored the agreed gap.
+    /// A restored voter drops its log before it has persisted the agreed offset gap.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     GapNotStored,
-    /// One voter with a wrong clock can decide the gap.
+    /// A single voter with a wrong clock can determine the offset gap after a restore.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     GapOfAnyClock,
 }
 
 impl Mutant {
-    /// Mistakes that only a quorum shows whose voters change.
+    /// The mutants that the tests with voter changes are expected to detect.
     pub const OF_MEMBERSHIP: [Self; 22] = [
         Self::StrangerRefused,
         Self::UnknownLeaderRefused,
@@ -160,7 +178,7 @@ impl Mutant {
     ];
 }
 
-/// The mistake that a replica makes, and what it needs for it.
+/// The bug injected into a replica, and the extra state that it needs.
 #[derive(Debug, Default)]
 pub(crate) struct Mutation {
     #[cfg(feature = "mutants")]
@@ -173,7 +191,7 @@ pub(crate) struct Mutation {
 
 #[cfg(feature = "mutants")]
 impl Raft {
-    /// Makes this mistake from now on.
+    /// Injects the given bug into this replica.
     pub fn mutate(&mut self, mutant: Mutant) {
         self.mutation.mutant = Some(mutant);
         if mutant == Mutant::StartForgetsVoters {
@@ -181,14 +199,16 @@ impl Raft {
         }
     }
 
-    /// Acts as a release without histories that reads log versions up to this one. Call it in place
-    /// of [`Raft::know_history`].
+    /// Emulates an older release that does not identify its log to peers, and reads log format
+    /// versions up to `readable_version`. Call this instead of [`Raft::know_history`].
     pub fn act_as_older_release(&mut self, readable_version: u8) {
         self.mutation.older_release = Some(readable_version);
     }
 
-    /// Whether this replica takes the process with this start for voter `id`, and has not seen its
-    /// connection close.
+    /// Returns whether the process with start id `start` is accepted as voter `id`, and its
+    /// connection is not known to be closed.
+    ///
+    /// A start id identifies one run of a process, and changes with each restart.
     #[must_use]
     pub fn is_connected_to(&self, id: crate::NodeId, start: u64) -> bool {
         let held = self
@@ -202,7 +222,7 @@ impl Raft {
         self.mutation.older_release
     }
 
-    /// Stands for election in the epoch in which it had voted for itself before it was restarted.
+    /// Injects a bug: resumes a candidacy from before a restart in the same epoch.
     pub fn stand_again(&mut self, now: Instant, out: &mut Outputs) {
         let voted = self.election().voted;
         if voted.is_some_and(|key| key.matches(self.config.local))
@@ -223,7 +243,7 @@ impl Raft {
         self.mutation.flushed_before_cut = self.log.flushed();
     }
 
-    /// Up to where a follower takes its log for flushed by mistake.
+    /// Returns the offset that an injected bug makes a follower treat as flushed, if any.
     pub(crate) fn mistaken_flush(&self) -> Option<Offset> {
         let end = self.log.end();
         match self.mutation.mutant? {

@@ -1,9 +1,10 @@
-//! A map for a few node ids. Each turn walks several of them, and a tree is slow to walk.
+//! A small map keyed by node id. It uses a vector, because these maps are iterated on the hot path,
+//! where a tree is slow.
 
 use crate::types::NodeId;
 use alloc::vec::Vec;
 
-/// The entries ascend by id.
+/// A map from node ids to values, stored as a vector sorted by id.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeMap<V>(Vec<(NodeId, V)>);
 

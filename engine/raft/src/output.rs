@@ -1,196 +1,198 @@
-//! What the core asks of the world.
+//! The actions that the state machine asks its driver to perform.
 //!
-//! The core pushes outputs in the order in which they must be carried out. A message that may leave
-//! only once something is durable (a granted vote, the next Fetch) is held inside the core until
-//! the disk has reported, so no driver can send it too early.
+//! Outputs must be executed in order. A message that depends on durable state, such as a granted
+//! vote or the next Fetch, is not emitted until the disk has reported completion. So a driver
+//! cannot send it too early.
 
 use crate::membership::voters::VotersRecord;
 use crate::message::{FetchResponse, FetchSnapshotResponse, Request, Response};
 use crate::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Peer, ReplicaKey};
 use alloc::vec::Vec;
 
-/// Names a request that came in, for its response. Chosen by the driver, opaque here.
+/// An opaque id, chosen by the driver, that links an incoming request to its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestToken(pub u64);
 
-/// Names a request that went out. A response counts only while its id is outstanding.
+/// The id of an outgoing request. A response is accepted only while its id is outstanding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// Counts truncations of the local log. A flush report of an older generation says nothing.
+/// A counter of the local log's truncations and replacements by a snapshot. Flush reports from an
+/// older generation are ignored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation(pub u64);
 
-/// Counts writes of the election state (quorum-state file), in order.
+/// The sequence number of a write to the quorum-state file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ElectionSeq(pub u64);
 
-/// The election as the quorum-state file keeps it.
+/// The epoch, leader and vote, as persisted in the quorum-state file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ElectionState {
     /// Latest known epoch.
     pub epoch: Epoch,
-    /// Leader of that epoch, if known.
+    /// The leader of the latest epoch, if known.
     pub leader_id: Option<NodeId>,
-    /// Whom this replica voted for in that epoch, if anyone.
+    /// The candidate that this replica voted for in the latest epoch, if any.
     pub voted: Option<ReplicaKey>,
 }
 
-/// The states of a replica (Kafka's names).
+/// The role of a replica, using Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Knows the epoch, follows nobody.
+    /// The replica is not following a leader or running for election.
     Unattached,
-    /// Asks whether it would win (pre-vote).
+    /// The replica is collecting pre-votes to learn whether it could win an election.
     Prospective,
-    /// Stands for election.
+    /// The replica is collecting votes in a new epoch.
     Candidate,
-    /// Leads its epoch.
+    /// The replica is the leader of its epoch.
     Leader,
-    /// Follows the leader of its epoch.
+    /// The replica fetches from the leader of its epoch.
     Follower,
-    /// Led this epoch and has given it up.
+    /// The replica was the leader of its epoch and has stepped down.
     Resigned,
 }
 
-/// One thing to do.
+/// An action that the driver must perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Send a request. A request that is still in flight to the same peer is obsolete: its
-    /// connection may be dropped.
+    /// Send a request. Unless it continues a pipelining session, any request still in flight to the
+    /// same peer is obsolete, and its connection may be dropped.
     Send {
-        /// To whom.
+        /// The destination peer.
         to: Peer,
-        /// For its response.
+        /// The id to pass back with the response.
         id: RequestId,
-        /// What.
+        /// The request to send.
         request: Request,
     },
-    /// Respond to a request that came in (not a Fetch with records).
+    /// Send a response that carries no record or snapshot data.
     Respond {
-        /// Which.
+        /// The token of the request being answered.
         token: RequestToken,
         /// The response.
         response: Response,
     },
-    /// Respond to a Fetch; attach records from `response.records_from` if set, at most `max_bytes`
-    /// of them but at least one whole batch.
+    /// Send a Fetch response. If `response.records_from` is set, attach records from that offset:
+    /// up to `max_bytes`, but at least one whole batch.
     RespondFetch {
-        /// Which.
+        /// The token of the request being answered.
         token: RequestToken,
         /// The response.
         response: FetchResponse,
-        /// The request's bound.
+        /// The request's size limit for the attached records.
         max_bytes: i32,
-        /// The records end here at the latest (exclusive): the end of a batch.
+        /// The exclusive upper bound for the offsets of the attached records. It is always a batch
+        /// boundary.
         records_end: Offset,
-        /// Say where the records end, in `response.next_offset` and to
-        /// [`on_records_sent`](crate::Raft::on_records_sent) of this replica.
+        /// The fetching replica, if it is pipelining. The driver must then put the end offset of
+        /// the attached records in `response.next_offset`, and pass it to
+        /// [`on_records_sent`](crate::Raft::on_records_sent).
         tell_end: Option<ReplicaKey>,
     },
     /// Append the LeaderChange control batch of a new epoch at `base_offset` (one record).
     AppendLeaderChange {
-        /// Where; the log end.
+        /// The offset of the batch, which is the current log end.
         base_offset: Offset,
-        /// The epoch that begins.
+        /// The new leader's epoch.
         epoch: Epoch,
         /// All voters.
         voters: Vec<NodeId>,
-        /// Those that granted their vote, this node among them.
+        /// The voters that voted for this leader, including itself.
         granting: Vec<NodeId>,
     },
-    /// Append a control batch that ends with a record that names the voters. If it begins before
-    /// `record.offset`, its first record sets the kraft.version to 1.
+    /// Append a control batch that ends with a voters record. If `base_offset` is below
+    /// `record.offset`, the batch starts with a record that sets kraft.version to 1.
     AppendVoters {
-        /// Where the batch begins; the log end.
+        /// The offset of the batch, which is the current log end.
         base_offset: Offset,
         /// The leader's epoch.
         epoch: Epoch,
-        /// The record.
+        /// The voters record to append.
         record: VotersRecord,
     },
-    /// Append the first `count` batches of the Fetch response that is being handled. Carried out
+    /// Append the first `count` batches of the Fetch response being handled. This is executed
     /// before the call's other outputs.
     AppendFetched {
-        /// How many whole batches.
+        /// The number of batches to append.
         count: usize,
     },
-    /// Cut the log to `end_offset`. Flush reports count again from the first one that carries
-    /// `generation`; the report of the truncation itself has `end_offset` as its end.
+    /// Truncate the log to `end_offset`, and report completion as a flush up to that offset. Flush
+    /// reports must carry `generation` from then on.
     Truncate {
         /// New log end (exclusive).
         end_offset: Offset,
-        /// The generation that begins.
+        /// The log generation to use in flush reports after the truncation.
         generation: Generation,
     },
-    /// Respond to a request for a piece of a snapshot: attach its bytes from `response.position`
-    /// on, at most `max_bytes` of them but at least one.
+    /// Send a FetchSnapshot response. Attach between one and `max_bytes` bytes of the snapshot,
+    /// starting at `response.position`.
     RespondSnapshot {
-        /// Which.
+        /// The token of the request being answered.
         token: RequestToken,
         /// The response.
         response: FetchSnapshotResponse,
-        /// The request's bound.
+        /// The request's size limit for the snapshot chunk.
         max_bytes: i32,
     },
-    /// Store the bytes of the response that is being handled, at `position` of a snapshot of `size`
-    /// bytes. Then call [`on_snapshot_stored`](crate::Raft::on_snapshot_stored), or once it is
-    /// whole [`on_snapshot_loaded`](crate::Raft::on_snapshot_loaded).
+    /// Store the snapshot chunk of the response being handled. Then call
+    /// [`on_snapshot_stored`](crate::Raft::on_snapshot_stored), or
+    /// [`on_snapshot_loaded`](crate::Raft::on_snapshot_loaded) if the snapshot is complete.
     StoreSnapshot {
-        /// The snapshot.
+        /// The end offset and epoch that identify the snapshot.
         id: OffsetAndEpoch,
-        /// Where the bytes belong.
+        /// The byte position of the chunk in the snapshot.
         position: u64,
-        /// Of the whole.
+        /// The total size of the snapshot, in bytes.
         size: u64,
     },
-    /// Replace the log by the snapshot `id`, which is on the disk. Flush reports count again from
-    /// the first one that carries `generation`; the report of the replacement has the snapshot's
-    /// end as its end.
+    /// Replace the log with the stored snapshot `id`, and report completion as a flush up to the
+    /// snapshot's end offset. Flush reports must carry `generation` from then on.
     ReplaceLog {
-        /// The snapshot.
+        /// The end offset and epoch that identify the snapshot.
         id: OffsetAndEpoch,
-        /// The generation that begins.
+        /// The log generation to use in flush reports after the replacement.
         generation: Generation,
-        /// Whether the snapshot names the voters.
+        /// Whether the snapshot contains a voter set.
         names_voters: bool,
     },
-    /// Write the quorum-state file, durably; then report `seq`. At most one for each input, and
-    /// always one at the start.
+    /// Durably write the quorum-state file, then report `seq`. Emitted at most once per input, and
+    /// always at startup.
     PersistElection {
-        /// For the report. Ascending.
+        /// The increasing sequence number to report when the write is durable.
         seq: ElectionSeq,
-        /// What to write.
+        /// The election state to write.
         election: ElectionState,
     },
-    /// The high watermark is now this (exclusive). Never goes back within a leader's epoch.
+    /// The high watermark has advanced. It never decreases within a leader's epoch.
     Commit {
-        /// Exclusive.
+        /// The offset below which all records are committed.
         high_watermark: Offset,
     },
-    /// The replica changed its state: a line for the log, and the moment to fail appends that wait
-    /// for a commit when it is no longer leader.
+    /// The replica started, or changed its role or epoch. The driver should log this, and fail
+    /// pending appends if the replica is no longer the leader.
     Become {
-        /// The new state.
+        /// The new role.
         role: Role,
-        /// Its epoch.
+        /// The epoch after the role change.
         epoch: Epoch,
         /// The leader, if known.
         leader_id: Option<NodeId>,
-        /// Why, for the log.
+        /// A human-readable reason for the role change.
         reason: &'static str,
     },
-    /// A message from outside conflicts with what this replica knows to be true. Nothing changed.
-    /// A line for the log and a counter.
+    /// The replica found an inconsistency, usually a peer's message that contradicts the local
+    /// state. The driver should log and count this.
     Conflict {
-        /// What it was.
+        /// A human-readable description of the conflict.
         what: &'static str,
-        /// Who sent it, if known.
+        /// The sender of the conflicting message, if known.
         from: Option<NodeId>,
     },
-    /// The graceful shutdown is over: a successor is known or there is none to wait for.
+    /// The graceful shutdown is complete, and there is no successor left to wait for.
     ShutdownComplete,
 }
 
-/// Outputs in order.
+/// A list of actions for the driver, in execution order.
 pub type Outputs = Vec<Output>;

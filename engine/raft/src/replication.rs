@@ -1,4 +1,19 @@
-//! How records reach the followers, and when they are committed.
+//! Log replication and commit.
+//!
+//! Replication is pull-based. A follower's Fetch carries the end of its flushed log, which both
+//! requests the next records and acknowledges all earlier ones.
+//!
+//! ```text
+//! follower                              leader
+//!    | -- Fetch(offset, last epoch) -->   |  validate the position, count the acknowledgement
+//!    | <-- records, high watermark ----   |  or a diverging epoch, or a snapshot id
+//!    |  append and flush                  |
+//!    | -- Fetch(new offset) ---------->   |  advance the high watermark
+//! ```
+//!
+//! A record is committed once a majority has flushed it together with a record of the leader's own
+//! epoch. The handlers are in `roles::leader` and `roles::follower`, and this module has their
+//! building blocks.
 
 pub(crate) mod arrival;
 pub(crate) mod cleanup;

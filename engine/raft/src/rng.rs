@@ -1,6 +1,7 @@
-//! The only source of chance in the protocol: a seeded generator (splitmix64).
+//! The protocol's only source of randomness: a seeded splitmix64 generator.
 //!
-//! The same seed gives the same elections, so that a run can be repeated. Not for secrets.
+//! The same seed gives the same elections, so runs are reproducible. The generator is not
+//! cryptographically secure.
 
 /// A splitmix64 generator (Steele, Lea, Flood 2014): one word of state, good enough for jitter.
 #[derive(Clone, Debug)]
@@ -19,13 +20,13 @@ impl Rng {
         word ^ (word >> 31)
     }
 
-    /// A number in `[0, bound)`; 0 if `bound` is 0.
+    /// Returns a random number in `0..bound`, or 0 if `bound` is 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        // The bias of the remainder is far below what a timer could show.
+        // The modulo bias is negligible for timers.
         if bound == 0 { 0 } else { self.next() % bound }
     }
 
-    /// An index into something with `count` elements; 0 if there are none.
+    /// Returns a random index in `0..count`, or 0 if `count` is 0.
     pub(crate) fn index(&mut self, count: usize) -> usize {
         let bound = u64::try_from(count).expect("a count fits 64 bits");
         usize::try_from(self.below(bound)).expect("below a count")

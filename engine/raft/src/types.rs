@@ -1,6 +1,5 @@
-//! The vocabulary of the quorum: offsets, epochs, replicas, time.
-//!
-//! Kafka's names throughout. Every other package builds on these; nothing here does any work.
+//! The basic types shared with the other crates: offsets, epochs, replica identities and time.
+//! Their names follow Kafka's.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,33 +19,33 @@ pub struct Offset(pub i64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Epoch(pub i32);
 
-/// An offset with the epoch of the record before it: what logs are compared by.
+/// A log position: an end offset and the epoch of the record before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct OffsetAndEpoch {
-    /// Exclusive end.
+    /// The end offset (exclusive).
     pub offset: Offset,
     /// Epoch of the last record below `offset`; 0 for an empty log.
     pub epoch: Epoch,
 }
 
 impl OffsetAndEpoch {
-    /// The position `offset` in `epoch`.
+    /// Creates a position from an end offset and an epoch.
     #[must_use]
     pub fn new(offset: Offset, epoch: Epoch) -> Self {
         Self { offset, epoch }
     }
 }
 
-/// Identity of a data directory (`directory.id` in meta.properties). All zero: undefined.
+/// The id of a data directory (`directory.id` in meta.properties). All zeros means undefined.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DirectoryId(pub [u8; 16]);
 
 /// A replica: node id and directory id. In kraft.version 0 voter sets the directory is undefined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
-    /// `node.id`; -1 for an observer that gave none.
+    /// The node id (`node.id`), or -1 for an anonymous observer.
     pub id: NodeId,
-    /// Zero if undefined.
+    /// The id of the replica's data directory, or all zeros if undefined.
     pub directory_id: DirectoryId,
 }
 
@@ -59,12 +58,12 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// Somebody to send a request to.
+/// The destination of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Peer {
     /// Node id, or a negative number for a bootstrap server.
     pub id: NodeId,
-    /// Where its controller listener is.
+    /// The address of the peer's controller listener.
     pub endpoint: Endpoint,
 }
 
@@ -73,51 +72,52 @@ pub struct Peer {
 pub struct Voter {
     /// The replica; its directory id is undefined in kraft.version 0.
     pub key: ReplicaKey,
-    /// Its endpoint on the default controller listener.
+    /// The voter's address on the default controller listener.
     pub endpoint: Endpoint,
 }
 
-/// The voters of a quorum, ascending by node id, no id twice.
+/// The voters of a quorum, sorted by their unique node ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VoterSet {
     voters: Vec<Voter>,
 }
 
-/// Monotonic time in nanoseconds from an arbitrary zero. The loop reads the clock and hands it in.
+/// A monotonic time in nanoseconds from an arbitrary origin. The event loop reads the clock and
+/// passes the value in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub u64);
 
 impl Instant {
-    /// Time from `earlier` to this instant; none if it is later.
+    /// Returns the time elapsed since `earlier`, saturating at zero.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// The instant `ms` milliseconds later.
+    /// Returns the instant `ms` milliseconds later.
     #[must_use]
     pub fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms.saturating_mul(1_000_000)))
     }
 
-    /// The instant `ms` milliseconds earlier, or the first one.
+    /// Returns the instant `ms` milliseconds earlier, saturating at zero.
     #[doc(hidden)]
     #[must_use]
     pub fn minus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_sub(ms.saturating_mul(1_000_000)))
     }
 
-    /// The earliest of some deadlines, if there is one.
+    /// Returns the earliest of the given deadlines, or `None` if none is set.
     #[must_use]
     pub fn earliest<const N: usize>(deadlines: [Option<Self>; N]) -> Option<Self> {
-        // Asked several times in a turn. Nothing waits for the end of time.
+        // This is on the hot path, so it uses a sentinel that no real deadline reaches.
         const NEVER: Instant = Instant(u64::MAX);
         let earlier = |first: Self, next: Option<Self>| next.map_or(first, |next| first.min(next));
         let first = deadlines.into_iter().fold(NEVER, earlier);
         (first != NEVER).then_some(first)
     }
 
-    /// Whole milliseconds since `earlier`; 0 if `earlier` is later.
+    /// Returns the whole milliseconds elapsed since `earlier`, saturating at zero.
     #[must_use]
     pub fn ms_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0) / 1_000_000
@@ -125,10 +125,10 @@ impl Instant {
 }
 
 impl DirectoryId {
-    /// "No directory id."
+    /// The all-zero value, which means that the directory id is unknown.
     pub const UNDEFINED: Self = Self([0; 16]);
 
-    /// Whether an id is there.
+    /// Returns whether the directory id is set.
     #[must_use]
     pub fn is_defined(self) -> bool {
         self != Self::UNDEFINED
@@ -136,7 +136,7 @@ impl DirectoryId {
 }
 
 impl Endpoint {
-    /// Makes `place` equal to this one. That is quick for a clone.
+    /// Stores a clone of this endpoint in `place`, unless it already holds one.
     pub(crate) fn store_in(&self, place: &mut Option<Self>) {
         let is_clone = |old: &Self| Arc::ptr_eq(&old.host, &self.host) && old.port == self.port;
         if !place.as_ref().is_some_and(is_clone) {
@@ -144,7 +144,7 @@ impl Endpoint {
         }
     }
 
-    /// The address `host:port`.
+    /// Creates an endpoint for `host:port`.
     #[must_use]
     pub fn new(host: &str, port: u16) -> Self {
         Self {
@@ -153,7 +153,7 @@ impl Endpoint {
         }
     }
 
-    /// The address of a voter that the configuration names by its id alone.
+    /// Returns the placeholder endpoint for a voter that is configured without an address.
     #[doc(hidden)]
     #[must_use]
     pub fn unknown() -> Self {
@@ -163,7 +163,7 @@ impl Endpoint {
         }
     }
 
-    /// Whether this is an address. Nobody can connect to port 0.
+    /// Returns whether this is a real address instead of the placeholder with port 0.
     #[doc(hidden)]
     #[must_use]
     pub fn is_known(&self) -> bool {
@@ -172,13 +172,13 @@ impl Endpoint {
 }
 
 impl ReplicaKey {
-    /// The replica with this id and this data directory.
+    /// Creates a key from a node id and a directory id.
     #[must_use]
     pub fn new(id: NodeId, directory_id: DirectoryId) -> Self {
         Self { id, directory_id }
     }
 
-    /// A replica whose directory is not known.
+    /// Creates a key with an undefined directory id.
     #[must_use]
     pub fn of(id: NodeId) -> Self {
         Self {
@@ -187,8 +187,8 @@ impl ReplicaKey {
         }
     }
 
-    /// Whether `other` is this voter: same id, and the same directory unless this entry has none
-    /// (kraft.version 0 sets name no directories).
+    /// Returns whether `other` has the same node id and directory id. If this key has no directory
+    /// id, as in kraft.version 0, only the node ids are compared.
     #[must_use]
     pub fn matches(self, other: Self) -> bool {
         self.id == other.id
@@ -197,10 +197,10 @@ impl ReplicaKey {
 }
 
 impl VoterSet {
-    /// A set of these voters.
+    /// Creates a voter set, sorting the voters by id.
     ///
     /// # Panics
-    /// If an id stands there twice: configuration is checked before it gets here.
+    /// Panics if an id occurs twice. Configuration must be validated beforehand.
     #[must_use]
     pub fn new(mut voters: Vec<Voter>) -> Self {
         voters.sort_by_key(|voter| voter.key.id);
@@ -213,37 +213,37 @@ impl VoterSet {
         Self { voters }
     }
 
-    /// The voters, ascending by id.
+    /// Returns the voters, ascending by id.
     #[must_use]
     pub fn voters(&self) -> &[Voter] {
         &self.voters
     }
 
-    /// Number of voters.
+    /// Returns the number of voters.
     #[must_use]
     pub fn len(&self) -> usize {
         self.voters.len()
     }
 
-    /// Whether there is no voter.
+    /// Returns whether the set has no voters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty()
     }
 
-    /// How many voters are a majority.
+    /// Returns the number of voters that form a majority.
     #[must_use]
     pub fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
-    /// The entry with this id.
+    /// Returns the voter with the given node id, if any.
     #[must_use]
     pub fn get(&self, id: NodeId) -> Option<&Voter> {
         self.voters.iter().find(|voter| voter.key.id == id)
     }
 
-    /// Whether `key` is a voter.
+    /// Returns whether `key` is a voter.
     #[must_use]
     pub fn contains(&self, key: ReplicaKey) -> bool {
         self.get(key.id).is_some_and(|voter| voter.key.matches(key))

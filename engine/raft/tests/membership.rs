@@ -1,6 +1,11 @@
-//! Voters that change: by single requests and by reassignments, while replicas crash, restart and
-//! are cut off. What is committed stays, one replica leads in an epoch, and in calm times the
-//! reassignment ends and the quorum commits. `cases` has single situations.
+//! Tests of membership changes: single-voter changes and reassignments of the whole voter set.
+//!
+//! The randomized test requests arbitrary changes while replicas crash, restart and lose their
+//! network. It checks that committed records survive and that each epoch has at most one leader.
+//! Once the faults stop, the quorum must commit again and finish any reassignment.
+//!
+//! The environment variables `FIRST` and `SEEDS` select the first seed and the number of seeds. The
+//! submodules test specific scenarios.
 
 mod common;
 
@@ -17,7 +22,7 @@ use quorate_raft::*;
 
 const ALL: [NodeId; 6] = [1, 2, 3, 4, 5, 6];
 const STEPS: u32 = 4_000;
-/// Some reassignments of three steps each fit into it.
+/// The step limit for a fault-free phase. It is enough for several three-step reassignments.
 const CALM_STEPS: u32 = 60_000;
 
 fn voter(cluster: &Cluster, id: NodeId) -> Voter {
@@ -39,7 +44,8 @@ fn voters_of(cluster: &Cluster, id: NodeId) -> Vec<NodeId> {
     voters.map(|voter| voter.key.id).collect()
 }
 
-/// Replicas that are no voters tell the leader where they are.
+/// Reports every replica's key and endpoint to the current leader, so that observers can be
+/// promoted to voters.
 fn introduce(cluster: &mut Cluster) {
     let Some(leader) = leader(cluster) else {
         return;
@@ -50,7 +56,10 @@ fn introduce(cluster: &mut Cluster) {
     }
 }
 
-/// Delivers BeginQuorumEpoch requests and their responses, and nothing else.
+/// Completes a confirmation round by delivering only BeginQuorumEpoch requests and responses.
+///
+/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
+/// still follow it.
 fn exchange_round(cluster: &mut Cluster) {
     let is_of_round = |message: &Message| {
         matches!(
@@ -62,12 +71,16 @@ fn exchange_round(cluster: &mut Cluster) {
     while let Some(index) = cluster.network.iter().position(is_of_round) {
         let to = cluster.network[index].to;
         cluster.deliver(index);
-        // A response waits for the election to be durable.
+        // The response is held back until the election state is durable.
         while cluster.is_running(to) && cluster.persist(to) {}
     }
 }
 
-/// Asks for a change, and once more after its round.
+/// Requests a membership change from replica `id`. If the result is `NotReady`, completes a
+/// confirmation round and retries once. Returns `None` if the replica is not running.
+///
+/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
+/// still follow it.
 fn request(
     cluster: &mut Cluster,
     id: NodeId,
@@ -82,9 +95,9 @@ fn request(
     cluster.step(id, &[], ask)
 }
 
-/// Any change, sensible or not. Whether it was written.
+/// Requests a random membership change, which may be invalid. Returns whether it was accepted.
 fn change(cluster: &mut Cluster, chance: &mut Chance) -> bool {
-    // Mostly somebody who can do it.
+    // Usually ask the leader, because other replicas reject every change.
     let anybody = chance.pick(&ids(cluster));
     let id = leader(cluster)
         .filter(|_| chance.below(8) > 0)
@@ -109,8 +122,8 @@ fn change(cluster: &mut Cluster, chance: &mut Chance) -> bool {
     matches!(changed, Some(Ok(_)))
 }
 
-/// Whether each set of voters that may still count has a majority without `id`: the last committed
-/// one, and all later ones in any log.
+/// Returns whether every voter set that may still be in effect has a running majority without
+/// replica `id`. Checks the last committed set and all later sets in each replica's log.
 fn can_do_without(cluster: &Cluster, id: NodeId) -> bool {
     let is_there = |other: &NodeId| *other != id && cluster.is_running(*other);
     let there: Vec<NodeId> = ids(cluster).into_iter().filter(is_there).collect();
@@ -137,7 +150,7 @@ fn can_do_without(cluster: &Cluster, id: NodeId) -> bool {
     })
 }
 
-/// A quorum whose voters stand in its log.
+/// Starts a quorum of voters 1, 2 and 3, and commits that voter set to its log.
 fn start(seed: u64) -> Cluster {
     start_with(&[1, 2, 3], seed)
 }
@@ -163,7 +176,7 @@ fn start_with(voters: &[NodeId], seed: u64) -> Cluster {
     }
 }
 
-/// A quorum with a leader and configured voters.
+/// Starts all six replicas with `voters` as static voters, and runs until a leader has committed.
 fn start_configured(voters: &[NodeId], seed: u64) -> Cluster {
     let mut cluster = Cluster::new(voters, seed);
     cluster.is_tracing = std::env::var("TRACE").is_ok();
@@ -179,7 +192,8 @@ fn start_configured(voters: &[NodeId], seed: u64) -> Cluster {
     cluster
 }
 
-/// Lets everybody run without faults until `is_done`.
+/// Runs the cluster without injecting faults until `is_done` returns true. Panics with the message
+/// `what` after `CALM_STEPS` steps.
 fn calm_down(
     cluster: &mut Cluster,
     seen: &mut Seen,
@@ -224,7 +238,7 @@ fn run(seed: u64) -> u32 {
     for id in ids(&cluster) {
         start_again(&mut cluster, id);
     }
-    // Some may be dead for good, as long as the quorum can do without them.
+    // Keep some replicas down during the progress check, provided that a majority remains.
     for _ in 0..4 {
         let id = chance.pick(&ids(&cluster));
         if cluster.is_running(id) && can_do_without(&cluster, id) {

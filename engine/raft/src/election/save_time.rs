@@ -1,22 +1,23 @@
-//! Measures how long the disk takes to save a vote, and adapts elections to it.
+//! Measures how long it takes to persist a vote, and adapts election timeouts to that latency.
 //!
-//! A candidate saves its own vote, the voters save theirs, and the winner saves its leadership.
-//! With slow fsyncs that takes longer than the election timeout, and voters that wait for nobody
-//! split the votes again and again.
+//! An election needs three sequential writes: the candidate's vote, the voters' votes and the
+//! winner's leadership. With slow fsyncs these can exceed the election timeout, and voters that did
+//! not wait would split the vote repeatedly.
 
 use crate::mutant::Mutant;
 use crate::output::ElectionSeq;
 use crate::raft::{Raft, State};
 use crate::types::Instant;
 
-/// An election lasts at least this many times as long as saving a vote: three saves follow each
-/// other.
+/// The minimum election timeout, as a multiple of the time to persist a vote. An election needs
+/// three sequential writes.
 const SAVES_PER_ELECTION: u64 = 4;
 
-/// The time that saves take, longer ones first forgotten after some shorter ones.
+/// An estimate of the time to persist the election state. It rises immediately after a slow write
+/// and decays gradually.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SaveTime {
-    /// The oldest save that is not reported, and when it was asked for.
+    /// The write that is being timed, and when it was requested.
     waiting: Option<(ElectionSeq, Instant)>,
     ms: u64,
 }
@@ -34,8 +35,8 @@ impl SaveTime {
 }
 
 impl Raft {
-    /// How long a save takes, in ms; at most an election timeout, for a save on a full disk ends
-    /// only when there is room.
+    /// Returns the estimated time to persist a vote, in ms. It is capped at the election timeout,
+    /// because a write to a full disk can take arbitrarily long.
     fn save_ms(&self) -> u64 {
         if self.is_mutant(Mutant::SlowVotesIgnored) {
             return 0;
@@ -43,19 +44,20 @@ impl Raft {
         self.save_time.ms.min(self.config.election_timeout_ms)
     }
 
-    /// `controller.quorum.election.timeout.ms`, or longer if saves are slow.
+    /// Returns the configured election timeout, extended if votes are slow to persist.
     pub(crate) fn adapted_election_timeout_ms(&self) -> u64 {
         let needed_ms = self.save_ms() * SAVES_PER_ELECTION;
         self.config.election_timeout_ms.max(needed_ms).max(1)
     }
 
-    /// The least that the longest pause after a lost election may be: the time in which another
-    /// candidate can win.
+    /// Returns the minimum range of the random backoff after a lost election, which is the time
+    /// another candidate needs to win.
     pub(crate) fn least_pause_ms(&self) -> u64 {
         self.save_ms() * SAVES_PER_ELECTION
     }
 
-    /// This replica has promised its vote. It does not stand while the candidate can win.
+    /// Postpones this replica's own election after it granted a pre-vote, to give the candidate
+    /// time to win.
     pub(crate) fn wait_for_candidate(&mut self, now: Instant) {
         let soonest = now.plus_ms(self.save_ms() * SAVES_PER_ELECTION);
         match &mut self.state {

@@ -9,7 +9,8 @@ use crate::replication::progress::Progress;
 use crate::types::{DirectoryId, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
 
-/// Random ids never begin with so many equal bytes.
+/// Returns a placeholder directory id for an absent voter. Its repeated prefix keeps it distinct
+/// from random ids.
 fn directory_of_absent(id: NodeId) -> DirectoryId {
     let mut bytes = [0x7f; 16];
     bytes[12..].copy_from_slice(&id.to_be_bytes());
@@ -17,11 +18,11 @@ fn directory_of_absent(id: NodeId) -> DirectoryId {
 }
 
 impl Raft {
-    /// Moves the voters from the configuration into the log (kraft.version 1), if each has said
-    /// that it supports it. There is no way back.
+    /// Moves the voter set from the configuration into the log (kraft.version 1), if all voters
+    /// support that. The upgrade is irreversible.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the upgrade is not possible now. Nothing is appended in that case.
     pub fn upgrade_voters(
         &mut self,
         now: Instant,
@@ -30,13 +31,14 @@ impl Raft {
         self.upgrade_voters_without(now, &[], out)
     }
 
-    /// The same for a quorum that is about to drop the voters `unwanted`. Those of them that are
-    /// silent get a directory id that no node has, so the switch does not wait for them.
+    /// Moves the voter set into the log without waiting for silent voters in `unwanted`, which are
+    /// about to be removed.
     ///
-    /// Each majority of the new voters is then a majority of the old ones too.
+    /// These voters get a placeholder directory id, so every majority of the new set is also a
+    /// majority of the old one.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the upgrade is not possible now. Nothing is appended in that case.
     #[doc(hidden)]
     pub fn upgrade_voters_without(
         &mut self,
@@ -80,10 +82,11 @@ impl Raft {
         self.move_voters_to_log(now, self.located(voters), out)
     }
 
-    /// The same for `voters`, which name the data directory of each.
+    /// Moves the voter set into the log. `voters` must list the configured voters with their
+    /// directory ids.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the upgrade is not possible now. Nothing is appended in that case.
     pub fn move_voters_to_log(
         &mut self,
         now: Instant,
@@ -109,7 +112,8 @@ impl Raft {
         Ok(offset)
     }
 
-    /// Those of these voters that have not fetched for a fetch timeout of this leadership.
+    /// Returns the voters in `ids` that have not fetched for a full fetch timeout under this
+    /// leader.
     fn silent_among(&self, now: Instant, ids: &[NodeId]) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();

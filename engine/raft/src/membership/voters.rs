@@ -1,16 +1,16 @@
-//! The voters by offset. Records of the log name them, and the newest record counts as soon as it
-//! is in the log, committed or not. A truncation brings the record before it back (Raft thesis,
-//! 4.1).
+//! Tracks the voter set by log offset.
 //!
-//! As long as the log has no such record, the configured voters count (kraft.version 0).
+//! The newest voters record takes effect as soon as it is appended, even before it is committed.
+//! Truncating it restores the previous one (Raft thesis, 4.1). While the log has no such record,
+//! the configured voters apply (kraft.version 0).
 
 use crate::raft::Raft;
 use crate::types::{NodeId, Offset, ReplicaKey, VoterSet};
 use alloc::vec::Vec;
 
-/// The voters as a record of the log names them (KIP-853, VotersRecord).
+/// A log record that defines the voter set (KIP-853, VotersRecord).
 ///
-/// The offset of those that the quorum was formatted with is -1. The first leader repeats them in
+/// The set that the quorum was formatted with has offset -1 until the first leader appends it to
 /// the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VotersRecord {
@@ -18,7 +18,7 @@ pub struct VotersRecord {
     pub offset: Offset,
     /// The voters, each with its data directory.
     pub voters: VoterSet,
-    /// Their ids in the order in which they are shown: that of the last reassignment.
+    /// The voter ids in display order, as given by the last reassignment.
     pub order: Vec<NodeId>,
     /// The reassignment that is under way.
     pub reassignment: Option<Reassignment>,
@@ -29,24 +29,26 @@ pub struct VotersRecord {
 pub struct Reassignment {
     /// The voters that the operator wants, in the given order.
     pub target: Vec<ReplicaKey>,
-    /// The voters before the first step. A cancel leads back to them.
+    /// The voters before the reassignment, which a cancellation restores.
     pub original: Vec<ReplicaKey>,
 }
 
-/// All voter sets that may still count.
+/// The current voter set, and the earlier ones that a truncation could restore.
 #[derive(Clone, Debug)]
 pub(crate) struct Voters {
     configured: VoterSet,
-    /// Ascending by offset: the last one that is committed, and those after it.
+    /// The last committed voters record and all later ones, ascending by offset.
     records: Vec<VotersRecord>,
     local: ReplicaKey,
-    /// Each commit asks this many times.
+    /// Whether this replica is a current voter. Cached because each commit checks it many times.
     has_local: bool,
 }
 
 impl Voters {
+    /// Creates the voter set history from the configuration and the log's voters records.
+    ///
     /// # Panics
-    /// If the records are out of order.
+    /// Panics if the records are out of order.
     pub(crate) fn new(local: ReplicaKey, configured: VoterSet, records: Vec<VotersRecord>) -> Self {
         let is_ascending = |pair: &[VotersRecord]| pair[0].offset < pair[1].offset;
         assert!(records.windows(2).all(is_ascending), "{records:?}");
@@ -64,12 +66,12 @@ impl Voters {
         self.has_local = self.current().contains(self.local);
     }
 
-    /// Whether this replica is among the voters that count.
+    /// Returns whether this replica is in the current voter set.
     pub(crate) fn has_local(&self) -> bool {
         self.has_local
     }
 
-    /// The voters that count.
+    /// Returns the voter set in effect.
     pub(crate) fn current(&self) -> &VoterSet {
         match self.records.last() {
             Some(record) => &record.voters,
@@ -77,7 +79,7 @@ impl Voters {
         }
     }
 
-    /// Those of the last record that is committed, for a mistake on purpose.
+    /// Returns the last committed voter set. Only used to inject a bug in mutation tests.
     pub(crate) fn committed(&self, committed: Option<Offset>) -> &VoterSet {
         let last = committed.and_then(|end| self.record_before(end));
         last.map_or(&self.configured, |record| &record.voters)
@@ -91,8 +93,10 @@ impl Voters {
         self.records.last()
     }
 
+    /// Adds a newly appended voters record.
+    ///
     /// # Panics
-    /// If the log has a later record.
+    /// Panics unless its offset is above that of all known records.
     pub(crate) fn push(&mut self, record: VotersRecord) {
         let last = self.records.last().map(|last| last.offset);
         assert!(last < Some(record.offset), "{record:?} after {last:?}");
@@ -100,20 +104,20 @@ impl Voters {
         self.find_local();
     }
 
-    /// A snapshot with this record has replaced the log.
+    /// Replaces all voters records with the one from a snapshot.
     pub(crate) fn replace(&mut self, record: VotersRecord) {
         self.records = [record].into();
         self.find_local();
     }
 
-    /// The log now ends at `end` (exclusive).
+    /// Drops the voters records at or after offset `end`.
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let kept = self.records.partition_point(|record| record.offset < end);
         self.records.truncate(kept);
         self.find_local();
     }
 
-    /// Everything below `high_watermark` stays. Records that a committed one follows are forgotten.
+    /// Drops the voters records that a committed one has superseded.
     pub(crate) fn on_committed(&mut self, high_watermark: Offset) {
         if self.records.len() < 2 {
             return;
@@ -125,13 +129,13 @@ impl Voters {
 }
 
 impl Raft {
-    /// The newest record of the log that names the voters. `None`: the configured voters count.
+    /// Returns the newest voters record, or `None` if the configured voters apply.
     #[must_use]
     pub fn voters_record(&self) -> Option<&VotersRecord> {
         self.voters.record()
     }
 
-    /// Whether the log, and not the configuration, names the voters.
+    /// Returns whether the voter set comes from the log instead of the configuration.
     #[must_use]
     pub fn has_voters_in_log(&self) -> bool {
         self.voters.record().is_some()
@@ -163,7 +167,8 @@ mod tests {
         }
     }
 
-    /// Conformance 260, 261, 263.
+    /// Conformance 260, 261, 263. Checks that the newest voters record is in effect, and that
+    /// truncating it restores the previous voter set.
     #[test]
     fn newest_record_counts_until_a_truncation_takes_it() {
         let mut voters = Voters::new(ReplicaKey::of(1), set(&[1]), Vec::new());

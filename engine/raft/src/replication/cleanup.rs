@@ -1,5 +1,5 @@
-//! What replicas have told each other about the removal of records. The core keeps it from the
-//! Fetches and responses that it has accepted, and decides nothing by it.
+//! Exposes the retention and compaction progress carried by accepted Fetch messages. Raft stores it
+//! for the driver and does not act on it.
 
 use crate::message::{CleanupProgress, CleanupReport};
 use crate::raft::{Raft, State};
@@ -7,7 +7,7 @@ use crate::types::Instant;
 
 #[doc(hidden)]
 impl Raft {
-    /// What the leader of this follower has removed, if it says so.
+    /// Returns the retention and compaction progress that this follower's leader last reported.
     #[must_use]
     pub fn leader_cleanup(&self) -> Option<CleanupProgress> {
         match &self.state {
@@ -16,7 +16,8 @@ impl Raft {
         }
     }
 
-    /// At a leader: the latest report of each other voter that sends one, and when it came.
+    /// Returns each other voter's latest clock and compaction report, with its arrival time. Empty
+    /// unless this replica is the leader.
     pub fn cleanup_reports(&self) -> impl Iterator<Item = (Instant, CleanupReport)> {
         let voters = match &self.state {
             State::Leader(leader) => Some(leader.voters.values()),

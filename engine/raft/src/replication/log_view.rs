@@ -1,46 +1,50 @@
-//! What the protocol must know of the local log: where it starts and ends, how much of it is
-//! flushed, and where its epochs start.
+//! The metadata of the local log: its start, end, flushed offset and epoch boundaries.
 //!
-//! It never touches records: whoever drives the core appends and cuts what is decided here.
+//! The view holds no records. The driver performs the appends and truncations decided here.
 
 use crate::config::{EpochStart, LogState, epochs_from};
 use crate::output::Generation;
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
 
-/// How a fetch position relates to the log.
+/// The result of validating a fetch position against the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchPosition {
     /// The fetcher's log is a prefix of this one.
     Valid,
-    /// It is not: the largest epoch here that is not above the fetcher's, and its end.
+    /// The fetcher's log diverges. Holds the largest local epoch that is not above the fetcher's,
+    /// and its end offset.
     Diverging(OffsetAndEpoch),
-    /// The records that the fetcher lacks are gone. `None`: and no snapshot holds them.
+    /// The fetcher must start from a snapshot. Holds the newest snapshot, or `None` if there is
+    /// none.
     NeedsSnapshot(Option<OffsetAndEpoch>),
 }
 
-/// The log, without its records.
+/// The offsets and epochs of the local log, without the record data.
 #[derive(Clone, Debug)]
 pub(crate) struct LogView {
     start: Offset,
-    /// Epoch of the record before it; 0 if there is none, or it is not known.
+    /// The epoch of the record before the log start, or 0 if there is none or it is unknown.
     start_epoch: Epoch,
-    /// The newest one on the disk.
+    /// The newest snapshot on disk.
     snapshot: Option<OffsetAndEpoch>,
     /// Log end offset (exclusive). Invariant: start <= flushed <= end.
     end: Offset,
-    /// Exclusive. Raised only by flush reports of the current generation.
+    /// The end of the durable records (exclusive). Flush reports from before the log's last
+    /// truncation or replacement do not advance it.
     flushed: Offset,
     generation: Generation,
-    /// A truncation has been asked for and not been reported yet.
+    /// Whether a truncation was requested and has not completed yet.
     truncating: bool,
-    /// Ascending in epoch and in offset, the last start below `end`.
+    /// The start offset of each epoch, ascending. All are below `end`.
     epochs: Vec<EpochStart>,
 }
 
 impl LogView {
+    /// Creates a view of a recovered, fully flushed log.
+    ///
     /// # Panics
-    /// If the recovered state contradicts itself.
+    /// Panics if the recovered state is inconsistent.
     pub(crate) fn new(log: LogState) -> Self {
         let view = Self {
             start: log.start_offset,
@@ -60,7 +64,7 @@ impl LogView {
         self.start
     }
 
-    /// The log start with the epoch of the record before it.
+    /// Returns the log start offset and the epoch of the preceding record.
     pub(crate) fn start_position(&self) -> OffsetAndEpoch {
         OffsetAndEpoch::new(self.start, self.start_epoch)
     }
@@ -89,19 +93,19 @@ impl LogView {
         &self.epochs
     }
 
-    /// Epoch of the last record; 0 if there never was one.
+    /// Returns the epoch of the last record, or 0 if there has never been one.
     pub(crate) fn last_epoch(&self) -> Epoch {
         let last = self.epochs.last();
         last.map_or(self.start_epoch, |entry| entry.epoch)
     }
 
-    /// The log end with its epoch.
+    /// Returns the log end offset and the epoch of the last record.
     pub(crate) fn end_position(&self) -> OffsetAndEpoch {
         OffsetAndEpoch::new(self.end, self.last_epoch())
     }
 
-    /// The flushed end with its epoch: what is left of this log after a crash, at the least, and so
-    /// what votes compare. While a truncation is on its way the disk may have more than this.
+    /// Returns the flushed end offset and its epoch. Elections compare this position, because it
+    /// survives a crash. During a truncation, the disk may still hold more.
     pub(crate) fn durable_position(&self) -> OffsetAndEpoch {
         let below = self
             .epochs
@@ -110,28 +114,28 @@ impl LogView {
         OffsetAndEpoch::new(self.flushed, epoch.unwrap_or(self.start_epoch))
     }
 
-    /// What this replica may acknowledge: [`Self::durable_position`], but `None` while a truncation
-    /// is on its way.
+    /// Returns the position that this replica may acknowledge, or `None` while a truncation is in
+    /// progress.
     pub(crate) fn flushed_position(&self) -> Option<OffsetAndEpoch> {
         (!self.truncating).then(|| self.durable_position())
     }
 
-    /// Whether everything in the log is on stable storage, truncations included.
+    /// Returns whether all appends and truncations are durable.
     pub(crate) fn is_flushed(&self) -> bool {
         !self.truncating && self.flushed == self.end
     }
 
-    /// Whether a log that ends at `other` has everything that this one may have acknowledged, so
-    /// far as a vote can tell: epoch first, then offset (KIP-595, Vote).
+    /// Returns whether a log that ends at `other` is at least as up to date as the flushed local
+    /// log, comparing epochs first and then offsets (KIP-595, Vote).
     pub(crate) fn is_no_longer_than(&self, other: OffsetAndEpoch) -> bool {
         let own = self.durable_position();
         (other.epoch, other.offset) >= (own.epoch, own.offset)
     }
 
-    /// Adds records up to `end` (exclusive) of `epoch` and returns their base offset.
+    /// Extends the log to `end` (exclusive) with records of `epoch`, and returns their base offset.
     ///
     /// # Panics
-    /// If nothing is added or the epoch goes back: the states check before they append.
+    /// Panics if no records are added or the epoch decreases. Callers check both first.
     pub(crate) fn append_to(&mut self, end: Offset, epoch: Epoch) -> Offset {
         let base = self.end;
         assert!(end > base, "append of nothing: end {end} at {base}");
@@ -150,9 +154,14 @@ impl LogView {
         base
     }
 
-    /// The largest epoch not above `epoch` and where it ends. An epoch above all gives the log end;
-    /// one below all gives the place where the first epoch starts, under the epoch of the record
-    /// before it, or else the epoch asked for (Kafka `LeaderEpochFileCache.endOffsetFor`).
+    /// Returns the largest epoch that is not above `epoch`, and its end offset (Kafka
+    /// `LeaderEpochFileCache.endOffsetFor`).
+    ///
+    /// If `epoch` is above all epochs in the log, the result is the log end.
+    ///
+    /// If `epoch` is below all of them, the returned offset is the start of the first epoch. The
+    /// returned epoch is then `epoch`, or the epoch before the log start if that is known and
+    /// lower.
     pub(crate) fn end_offset_for_epoch(&self, epoch: Epoch) -> OffsetAndEpoch {
         let above = self.epochs.partition_point(|entry| entry.epoch <= epoch);
         let Some(next) = self.epochs.get(above) else {
@@ -166,11 +175,11 @@ impl LogView {
         OffsetAndEpoch::new(next.start_offset.max(self.start), floor.unwrap_or(before))
     }
 
-    /// Whether a log that ends at `position` is a prefix of this one (KIP-595, Fetch, step 2). An
-    /// offset beyond the end diverges as well: the response then leads back to the end.
+    /// Checks whether a log that ends at `position` is a prefix of this one (KIP-595, Fetch, step
+    /// 2). An offset beyond the log end also counts as diverging.
     pub(crate) fn validate(&self, position: OffsetAndEpoch) -> FetchPosition {
         let is_first = position.offset == Offset(0);
-        // Who has nothing gets the state rather than all that led to it.
+        // An empty replica gets the snapshot instead of replaying the whole log.
         if is_first && self.snapshot.is_some() {
             return FetchPosition::NeedsSnapshot(self.snapshot);
         }
@@ -192,8 +201,8 @@ impl LogView {
         }
     }
 
-    /// Where to cut when the leader's largest common epoch ends at `diverging`
-    /// (Kafka `ReplicatedLog.truncateToEndOffset`).
+    /// Returns the offset to truncate to, given the diverging epoch reported by the leader (Kafka
+    /// `ReplicatedLog.truncateToEndOffset`).
     pub(crate) fn truncation_offset(&self, diverging: OffsetAndEpoch) -> Offset {
         if diverging.epoch == Epoch(0) {
             return diverging.offset.min(self.end);
@@ -206,11 +215,10 @@ impl LogView {
         }
     }
 
-    /// Cuts the log to `end` and begins a generation: flush reports count again from the first one
-    /// that carries it.
+    /// Truncates the log to `end`, and returns the new generation that flush reports must carry.
     ///
     /// # Panics
-    /// If there is nothing to cut or the log start would be passed.
+    /// Panics if `end` is not below the log end, or is below the log start.
     pub(crate) fn truncate_to(&mut self, end: Offset) -> Generation {
         assert!(
             end < self.end,
@@ -231,10 +239,10 @@ impl LogView {
         self.generation
     }
 
-    /// The log begins at `start` now.
+    /// Advances the log start to `start`.
     ///
     /// # Panics
-    /// If it was never flushed so far.
+    /// Panics if `start` is beyond the flushed offset.
     pub(crate) fn trim(&mut self, start: OffsetAndEpoch) {
         assert!(
             start.offset <= self.flushed,
@@ -248,8 +256,8 @@ impl LogView {
         }
     }
 
-    /// The log is empty behind a snapshot that ends at `at`. Begins a generation as
-    /// [`Self::truncate_to`] does.
+    /// Resets the log to an empty one that starts at snapshot `at`. Returns the new generation that
+    /// flush reports must carry.
     pub(crate) fn replace(&mut self, at: OffsetAndEpoch) -> Generation {
         (self.start, self.start_epoch) = (at.offset, at.epoch);
         (self.end, self.flushed) = (at.offset, at.offset);
@@ -259,16 +267,15 @@ impl LogView {
         self.generation
     }
 
-    /// Whether the disk may still have records that were truncated or replaced.
+    /// Returns whether the disk may still hold records that were truncated or replaced.
     pub(crate) fn is_truncating(&self) -> bool {
         self.truncating
     }
 
-    /// Takes a flush report; one of an older generation says nothing about this log. Returns
-    /// whether it said anything.
+    /// Applies a flush report. Returns `false` and ignores it if it belongs to another generation.
     ///
     /// # Panics
-    /// If it reports more than was ever appended.
+    /// Panics if `end` is beyond the log end.
     pub(crate) fn on_flushed(&mut self, generation: Generation, end: Offset) -> bool {
         if generation != self.generation {
             return false;
@@ -327,7 +334,8 @@ mod tests {
         OffsetAndEpoch::new(Offset(offset), Epoch(epoch))
     }
 
-    /// Conformance 286.
+    /// Conformance 286. Checks that an epoch lookup returns the largest epoch that is not above the
+    /// requested one, with its end offset.
     #[test]
     fn end_offset_for_epoch_names_the_largest_epoch_not_above() {
         let log = log(&[(1, 0), (3, 10), (6, 15)], 20);
@@ -348,7 +356,8 @@ mod tests {
         assert_eq!(empty.validate(at(3, 2)), FetchPosition::Diverging(at(0, 0)));
     }
 
-    /// Conformance 287.
+    /// Conformance 287. Checks that a fetch position diverges if its epoch is not in the log, or if
+    /// its offset is beyond the end of that epoch.
     #[test]
     fn fetch_position_diverges_by_epoch_or_beyond_the_epoch_end() {
         let log = log(&[(1, 0), (3, 10), (6, 15)], 20);
@@ -369,8 +378,8 @@ mod tests {
         assert_eq!(follower.truncation_offset(at(7, 0)), Offset(7));
     }
 
-    /// Two logs that share a beginning and went on under different leaders reconcile, in at most as
-    /// many rounds as the follower has epochs, and lose nothing of what they share.
+    /// Two logs that diverged under different leaders reconcile in a bounded number of rounds, and
+    /// keep their common prefix.
     #[test]
     fn random_logs_reconcile_to_their_common_prefix() {
         let mut rng = Rng::new(11);
@@ -393,8 +402,8 @@ mod tests {
         }
     }
 
-    /// The epochs of the records of a log, one each: `prefix` and up to 12 records more, whose
-    /// epochs start at `first` and rise in steps of `step`.
+    /// Generates one epoch per record: `prefix`, followed by fewer than 12 records whose epochs
+    /// start at `first` and rise by multiples of `step`.
     fn extended(rng: &mut Rng, prefix: &[i32], first: i32, step: i32) -> Vec<i32> {
         let mut epochs = prefix.to_vec();
         let mut epoch = first;
@@ -460,7 +469,7 @@ mod tests {
         assert!(!log.is_no_longer_than(at(4, 1)));
     }
 
-    /// Conformance 191.
+    /// Conformance 191. Checks that a fetch position below the log start requires a snapshot.
     #[test]
     fn position_below_the_log_start_needs_a_snapshot() {
         let mut log = LogView::new(LogState {

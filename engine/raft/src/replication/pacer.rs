@@ -1,32 +1,33 @@
-//! The pace of work that shares the disk with commits: catching up, and making a snapshot.
+//! Rate limiting for background work that shares the disk with commits, such as catch-up reads and
+//! snapshot creation.
 //!
-//! While clients append, such work gets a rate and a multiple of their bytes. So it is faster than
-//! the log grows, and ends under any load. Without appends it runs at full speed.
+//! While clients append, the work gets a base rate plus a multiple of the appended bytes. So it
+//! outpaces the growth of the log and finishes under any load. Without appends it is not limited.
 
 use crate::types::Instant;
 
-/// Clients count as active for so long after an append.
+/// How long clients count as active after an append.
 const BUSY_MS: u64 = 50;
 
-/// What work may save up during a pause. A distant replica asks again only after a round trip, and
-/// gets in one piece what that time has earned.
+/// The maximum budget that the rate limiter accumulates. It lets a distant replica receive a round
+/// trip's worth of bytes in one response.
 const BURST_BYTES: i64 = 1024 * 1024;
 
-/// A budget of bytes.
+/// A token bucket that limits the bytes of background work while clients are appending.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Pacer {
     bytes_per_s: u64,
     times_appended: u64,
     busy_until: Instant,
-    /// Below 0 if the last step took more.
+    /// The available bytes. Negative if the last step exceeded the budget.
     budget: i64,
-    /// Time before this is in the budget.
+    /// The time at which the budget was last refilled.
     at: Instant,
 }
 
 impl Pacer {
-    /// The usual rate beside appends.
+    /// The default base rate of background work while clients are appending.
     pub const BYTES_PER_S: u64 = 32 << 20;
 
     #[must_use]
@@ -40,10 +41,11 @@ impl Pacer {
         }
     }
 
-    /// Clients have appended so many bytes.
+    /// Records a client append of `bytes` bytes, which activates the rate limit and adds to the
+    /// budget.
     pub fn on_append(&mut self, now: Instant, bytes: u64) {
         if now >= self.busy_until {
-            // Earlier work was in nobody's way.
+            // Work done while clients were idle is not charged.
             (self.budget, self.at) = (0, now);
         }
         self.busy_until = now.plus_ms(BUSY_MS);
@@ -54,7 +56,8 @@ impl Pacer {
         self.budget = self.budget.saturating_add(bytes).min(BURST_BYTES);
     }
 
-    /// Adds what the time has brought. Appends are many, so they leave that to the work.
+    /// Refills the budget for the elapsed time. The background work calls this, to keep the cost
+    /// off the append path.
     pub fn on_step(&mut self, now: Instant) {
         let nanos = u128::from(now.0.saturating_sub(self.at.0));
         let bytes = nanos * u128::from(self.bytes_per_s) / 1_000_000_000;
@@ -62,7 +65,7 @@ impl Pacer {
         self.at = now;
     }
 
-    /// The bytes that the work may take now. `None`: any number.
+    /// Returns how many bytes the background work may process now, or `None` if it is unlimited.
     pub fn budget(&mut self, now: Instant) -> Option<usize> {
         (now < self.busy_until).then(|| {
             self.on_step(now);
@@ -70,12 +73,12 @@ impl Pacer {
         })
     }
 
-    /// The work has taken so many bytes.
+    /// Deducts `bytes` of completed work from the budget.
     pub fn spend(&mut self, bytes: u64) {
         self.budget = self.budget.saturating_sub_unsigned(bytes);
     }
 
-    /// When the next step may begin.
+    /// Returns the earliest time at which the next step of background work may start.
     #[must_use]
     pub fn due(&self) -> Instant {
         let owed = u128::from(self.budget.min(0).unsigned_abs());

@@ -1,13 +1,12 @@
-//! Majority arithmetic: who has won an election, and what a majority has on stable storage.
-//!
-//! Nothing but counting; what is counted, and when it may count, is decided by the states.
+//! Majority arithmetic for elections and for the high watermark. The roles decide which votes and
+//! offsets may be counted.
 
 use crate::types::{NodeId, Offset, VoterSet};
 use alloc::vec::Vec;
 
-/// The largest offset that a majority of `ends` has reached; `None` counts as having nothing.
+/// Returns the largest offset that a majority of `ends` has reached.
 ///
-/// Each element is the flushed end of one voter, the leader's among them
+/// Each element is the flushed end offset of one voter, including the leader, or `None` if unknown
 /// (KIP-595, Fetch, step 3; Kafka `LeaderState.maybeUpdateHighWatermark`).
 pub(crate) fn majority_offset<I>(ends: I) -> Option<Offset>
 where
@@ -25,17 +24,17 @@ where
 #[derive(Clone, Debug)]
 pub(crate) struct Tally {
     votes: Vec<(NodeId, Option<bool>)>,
-    /// The votes that win it.
+    /// The number of votes needed to win.
     needed: usize,
-    /// Voters whose votes count only if all voters agree.
+    /// The voters whose votes count only if the election is unanimous.
     doubtful: Vec<NodeId>,
 }
 
 impl Tally {
-    /// An election among `voters` in which `local` has voted for itself.
+    /// Creates a tally for `voters` in which `local` has voted for itself.
     ///
     /// # Panics
-    /// If `local` is not a voter: an observer never stands.
+    /// Panics if `local` is not a voter, because observers never run for election.
     pub(crate) fn new(voters: &VoterSet, local: NodeId) -> Self {
         let mut tally = Self {
             votes: voters
@@ -50,20 +49,22 @@ impl Tally {
         tally
     }
 
-    /// The same election, which only all votes together win.
+    /// Makes the election require the votes of all voters.
     pub(crate) fn unanimous(mut self) -> Self {
         self.needed = self.votes.len();
         self
     }
 
-    /// `voter` may have forgotten records, so its vote makes no majority.
+    /// Makes the vote of `voter` count only in a unanimous election, because the voter may have
+    /// lost records.
     pub(crate) fn doubt(&mut self, voter: NodeId) {
         if !self.doubtful.contains(&voter) {
             self.doubtful.push(voter);
         }
     }
 
-    /// Notes the response of `voter` in place of an earlier one. False: it is no voter.
+    /// Records the response of `voter`, replacing any earlier one. Returns `false` if it is not a
+    /// voter.
     pub(crate) fn record(&mut self, voter: NodeId, granted: bool) -> bool {
         match self.votes.iter_mut().find(|(id, _)| *id == voter) {
             Some((_, vote)) => {
@@ -74,13 +75,13 @@ impl Tally {
         }
     }
 
-    /// The last response of `voter`.
+    /// Returns whether `voter` granted its vote, or `None` if it has not responded.
     pub(crate) fn answer(&self, voter: NodeId) -> Option<bool> {
         let entry = self.votes.iter().find(|(id, _)| *id == voter);
         entry.and_then(|(_, vote)| *vote)
     }
 
-    /// Whether the voters for which `grants` holds would win it.
+    /// Returns whether the voters selected by `grants` are enough to win.
     fn is_won_by(&self, grants: impl Fn(NodeId, Option<bool>) -> bool) -> bool {
         let granting = self.votes.iter().filter(|(id, vote)| grants(*id, *vote));
         let sure = granting
@@ -93,17 +94,17 @@ impl Tally {
         self.is_won_by(|_, vote| vote == Some(true))
     }
 
-    /// Whether the voters that have not refused are too few.
+    /// Returns whether so many voters have refused that the election cannot be won.
     pub(crate) fn is_lost(&self) -> bool {
         self.is_lost_without(&[])
     }
 
-    /// The same if no response is to be expected of those in `gone`.
+    /// Returns whether the election is lost, assuming that the voters in `gone` will not respond.
     pub(crate) fn is_lost_without(&self, gone: &[NodeId]) -> bool {
         !self.is_won_by(|id, vote| vote.unwrap_or(!gone.contains(&id)))
     }
 
-    /// Those that granted their vote, ascending.
+    /// Returns the voters that granted their vote, ascending by id.
     pub(crate) fn granting(&self) -> Vec<NodeId> {
         let granted = self.votes.iter().filter(|(_, vote)| *vote == Some(true));
         granted.map(|(id, _)| *id).collect()
@@ -127,7 +128,7 @@ mod tests {
         VoterSet::new((1..=count).map(voter).collect())
     }
 
-    /// Sorts and picks, as the papers put it.
+    /// Computes the majority offset by sorting, as a reference implementation.
     fn naive_majority_offset(ends: &[Option<Offset>]) -> Option<Offset> {
         let mut sorted = ends.to_vec();
         sorted.sort();
@@ -135,7 +136,8 @@ mod tests {
         sorted.get(sorted.len() / 2).copied().flatten()
     }
 
-    /// Conformance 125.
+    /// Conformance 125. Checks that `majority_offset` agrees with a sorting implementation on
+    /// random inputs.
     #[test]
     fn majority_offset_equals_its_naive_twin() {
         let mut rng = Rng::new(3);
@@ -177,7 +179,7 @@ mod tests {
         }
     }
 
-    /// Conformance 102.
+    /// Conformance 102. Checks that a sole voter wins with its own vote.
     #[test]
     fn election_of_one_is_won_at_once() {
         let tally = Tally::new(&voters(1), 1);
@@ -185,7 +187,8 @@ mod tests {
         assert_eq!(tally.granting(), [1]);
     }
 
-    /// Conformance 73, 102, 103.
+    /// Conformance 73, 102, 103. Checks that a candidate among three voters wins with one other
+    /// vote, and loses with two refusals.
     #[test]
     fn election_of_three_is_won_by_one_other_and_lost_by_two() {
         let mut tally = Tally::new(&voters(3), 2);

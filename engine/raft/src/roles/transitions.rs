@@ -1,61 +1,61 @@
-//! Which state may follow which, as one table. Every change of state is asserted against it.
+//! The table of legal role transitions, against which every role change is asserted.
 //!
-//! Kafka `QuorumState`, transitions; the rows are in the order of its state diagram. Adding a vote
-//! in the same epoch is not a change of state here.
+//! The rows follow the state diagram of Kafka's `QuorumState`. Granting a vote within an epoch is
+//! not a transition here.
 
 use crate::identity::gap::Gap;
 use crate::identity::gap_clock::start_of_epoch;
 use crate::output::Role;
 use crate::types::Epoch;
 
-/// How the epoch moves along.
+/// The epoch change that a role transition allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EpochRule {
-    /// Stays.
+    /// The epoch stays the same.
     Same,
-    /// Rises by one, or to an epoch of the clock after a restore.
+    /// The epoch increases by one, or jumps to a clock-derived epoch after a restore.
     Next,
-    /// Rises.
+    /// The epoch increases by any amount.
     Higher,
-    /// Stays or rises.
+    /// The epoch stays the same or increases.
     SameOrHigher,
 }
 
 use EpochRule::{Higher, Next, Same, SameOrHigher};
 use Role::{Candidate, Follower, Leader, Prospective, Resigned, Unattached};
 
-/// All that is legal; what is not here is a fault of this program.
+/// All legal role transitions. Any other transition is a bug.
 const TABLE: &[(Role, Role, EpochRule)] = &[
     // A newer epoch without a leader.
     (Unattached, Unattached, Higher),
     (Candidate, Unattached, Higher),
     (Leader, Unattached, Higher),
     (Follower, Unattached, Higher),
-    // The election timer of a resigned leader counts here: it gives its own epoch up for good.
+    // This includes a resigned leader that leaves its epoch when its timer expires.
     (Resigned, Unattached, Higher),
     // A pre-vote that found no majority.
     (Prospective, Unattached, SameOrHigher),
-    // Timers.
+    // A timer expired.
     (Unattached, Prospective, Same),
     (Candidate, Prospective, Same),
     (Follower, Prospective, Same),
-    // Only at the start of an only voter: there is nobody to hear of a newer leader from.
+    // Only when a sole voter starts, because there can be no newer leader.
     (Resigned, Prospective, Same),
-    // Majorities.
+    // A majority granted its votes.
     (Prospective, Candidate, Next),
     (Candidate, Leader, Same),
-    // A leader made itself known.
+    // A leader was discovered.
     (Unattached, Follower, SameOrHigher),
     (Prospective, Follower, SameOrHigher),
     (Candidate, Follower, SameOrHigher),
     (Leader, Follower, Higher),
     (Resigned, Follower, Higher),
     (Follower, Follower, Higher),
-    // Leadership given up.
+    // The leader stepped down.
     (Leader, Resigned, Same),
 ];
 
-/// Whether a replica may go from one state to the other.
+/// Returns whether a replica may move from one role and epoch to another.
 pub(crate) fn is_legal(from: (Role, Epoch), to: (Role, Epoch), gap: Gap) -> bool {
     let rule = TABLE.iter().find(|row| row.0 == from.0 && row.1 == to.0);
     rule.is_some_and(|(_, _, rule)| match rule {
@@ -84,9 +84,11 @@ mod tests {
         Resigned,
     ];
 
-    /// Columns: the next state; letters: may the epoch stay (s), rise by one (n), rise by two (h).
+    /// Conformance 24, 25, 26, 31, 33, 34, 36, 45, 48. Checks the legal role transitions against a
+    /// matrix.
     ///
-    /// Conformance 24, 25, 26, 31, 33, 34, 36, 45, 48.
+    /// Each row is a source role and each column a target role. The letters show whether the epoch
+    /// may stay the same (s), rise by one (n) or rise by two (h).
     #[test]
     fn matrix_of_transitions_is_as_written_here() {
         let mut matrix = String::new();
@@ -113,7 +115,7 @@ snh ... .n. ... snh ... Prospective
         );
     }
 
-    /// Conformance 30.
+    /// Conformance 30. Checks that no role transition may lower the epoch.
     #[test]
     fn epoch_never_goes_back() {
         for from in ROLES {

@@ -1,21 +1,21 @@
-//! Unattached: knows the epoch, follows nobody, and looks for the leader by Fetch.
+//! The Unattached role: the replica follows no leader, and searches for one with Fetch.
 //!
-//! A voter stands for election when its timer ends; an observer has only that of `discovery`.
-//! The only state, with Prospective, that gives a vote.
+//! A voter starts a pre-vote when its election timer expires, whereas an observer only has the
+//! `discovery` timer. Only Unattached and Prospective replicas grant votes.
 
 use crate::output::{ElectionState, Outputs};
 use crate::raft::{Raft, State};
 use crate::types::{Epoch, Instant, NodeId};
 
-/// What only an unattached replica has.
+/// The state specific to the Unattached role.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unattached {
-    /// When a voter stands for election; `None` for an observer.
+    /// The time at which a voter starts a pre-vote. `None` for an observer.
     pub(crate) election_deadline: Option<Instant>,
 }
 
 impl Raft {
-    /// Enters a newer epoch, or after a failed pre-vote the same one, without following anybody.
+    /// Becomes unattached, either in a newer epoch or, after a failed pre-vote, in the same one.
     pub(crate) fn become_unattached(
         &mut self,
         now: Instant,
@@ -38,10 +38,12 @@ impl Raft {
         self.enter(state, next, None, reason, out);
     }
 
-    /// The election timer of an unattached replica goes on where that of the state before was, so
-    /// that somebody who raises epochs cannot put off everybody's election for ever
-    /// (Kafka `QuorumState.transitionToUnattached`). A timer that is over starts anew: with nothing
-    /// left this replica would stand again before it could look for a leader.
+    /// Returns the election deadline for a replica that becomes unattached, or `None` for an
+    /// observer.
+    ///
+    /// A running election timer is kept, so that a peer cannot postpone elections forever by
+    /// raising the epoch (Kafka `QuorumState.transitionToUnattached`). The timer restarts if it has
+    /// expired or a pre-vote was lost, to leave time to find a leader.
     fn inherited_election_deadline(&mut self, now: Instant) -> Option<Instant> {
         if !self.is_voter() {
             return None;

@@ -1,10 +1,20 @@
-//! Random runs of a quorum in memory, and what must hold at every moment of them.
+//! Randomized execution of an in-memory [`Cluster`], and a checker for Raft's safety properties.
+//!
+//! A test alternates [`random_step`] with [`Seen::check`], which asserts that:
+//!
+//! - each epoch has at most one leader, and each replica votes at most once per epoch;
+//! - an offset and an epoch identify the same record in every log;
+//! - all replicas commit the same records;
+//! - with static voters, the last committed record is durable on a majority.
+//!
+//! Runs are deterministic, so a seed reproduces a failure.
 
 use super::{Batch, Cluster, Disk, Message, end_of};
 use quorate_raft::*;
 use std::collections::BTreeMap;
 
-/// Chance of this test alone; the replicas have their own.
+/// A xorshift random number generator for the test's own choices, independent of the replicas'
+/// generators. The seed must not be zero.
 pub struct Chance(pub u64);
 
 impl Chance {
@@ -21,18 +31,19 @@ impl Chance {
     }
 }
 
-/// What has been seen so far, over all replicas.
+/// A safety checker that remembers the leaders, votes and records observed on all replicas.
 #[derive(Default)]
 pub struct Seen {
     pub leaders: BTreeMap<Epoch, NodeId>,
     votes: BTreeMap<(NodeId, Epoch), NodeId>,
-    /// Record by record, as first committed anywhere.
+    /// The committed log, indexed by offset. Each entry comes from the first replica to commit it.
     pub committed: Vec<Batch>,
-    /// Content of every (offset, epoch) that was ever in a durable log.
+    /// The record value at every (offset, epoch) observed in any log, including pending writes.
     contents: BTreeMap<(Offset, Epoch), u64>,
 }
 
 impl Seen {
+    /// Records the current state of `cluster`, and panics if it violates a safety property.
     pub fn check(&mut self, cluster: &Cluster) {
         for (&id, node) in &cluster.nodes {
             let votes = node.disk.election_writes.iter().map(|(_, state)| state);
@@ -86,7 +97,8 @@ impl Seen {
         }
     }
 
-    /// What is committed is on the disks of a majority, up or down, whatever memory says.
+    /// Asserts that the last committed record is on the disks of a majority of the voters, whether
+    /// or not they are running.
     fn check_majority(&self, cluster: &Cluster) {
         let Some(last) = self.committed.last() else {
             return;
@@ -101,6 +113,8 @@ pub fn ids(cluster: &Cluster) -> Vec<NodeId> {
     cluster.nodes.keys().copied().collect()
 }
 
+/// Performs one random action, such as a message delivery, a disk write or a clock advance. Injects
+/// crashes, shutdowns and network faults only if `is_calm` is false.
 pub fn random_step(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
     let id = chance.pick(&ids(cluster));
     match chance.below(100) {
@@ -143,7 +157,8 @@ pub fn random_step(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
     }
 }
 
-/// Starts a replica that is down, or that was asked to shut down, done or not.
+/// Restarts replica `id` if it is down or was asked to shut down, even if the shutdown is
+/// incomplete. Replicas in `Cluster::dead` stay down.
 pub fn start_again(cluster: &mut Cluster, id: NodeId) {
     if cluster.dead.contains(&id) {
         return;
@@ -154,13 +169,14 @@ pub fn start_again(cluster: &mut Cluster, id: NodeId) {
     cluster.shutting_down.retain(|other| *other != id);
     if !cluster.is_running(id) {
         let node = cluster.nodes.get_mut(&id).expect("a replica");
-        // Another process makes other choices.
+        // Change the seed, because a new process would make different random choices.
         node.config.seed += 1 << 32;
         cluster.start(id);
     }
 }
 
-/// In bad times any message, or none; in calm ones the oldest.
+/// Delivers the oldest message if `is_calm`. Otherwise picks a random message and delivers, drops
+/// or duplicates it.
 fn deliver_any(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
     let count = u64::try_from(cluster.network.len()).expect("a count");
     if count == 0 {
@@ -172,7 +188,7 @@ fn deliver_any(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
     }
     let mut index = usize::try_from(chance.below(count)).expect("an index");
     if cluster.pipeline_depth > 1 {
-        // What follows each other on a connection arrives in this order.
+        // Pipelining relies on a connection delivering its messages in order.
         let way = |message: &Message| (message.from, message.to);
         let chosen = way(&cluster.network[index]);
         let first = cluster
@@ -192,7 +208,8 @@ fn deliver_any(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
     }
 }
 
-/// Makes the mistake that the environment names, to see that a test finds it.
+/// Injects the membership bug named by the `MUTANT` environment variable, if any, to verify that
+/// the tests detect it.
 #[cfg(feature = "mutants")]
 pub fn with_mutant(mut raft: Raft) -> Raft {
     let wanted = std::env::var("MUTANT").unwrap_or_default();

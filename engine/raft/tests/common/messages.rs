@@ -1,20 +1,22 @@
-//! Messages as text: how scenarios show them, and how they have them sent by hand.
+//! The text format of Raft messages in scenario files.
 //!
-//! What is read is what is shown, so that a line of a scenario can be copied into a command. Words
-//! that are left out have the value that an honest replica would most likely send.
+//! The `describe_*` functions format messages for the trace, and the `parse_*` functions build them
+//! from the `send` and `answer` commands. The two notations are similar, so that a trace line is
+//! easy to turn into a command. Omitted fields default to what a correct replica would most likely
+//! send.
 
 use super::{Batch, Message, Payload, endpoint, endpoint_of, option};
 use quorate_raft::*;
 use std::fmt::Write;
 use std::str::FromStr;
 
-/// What the word `damaged` stands for.
+/// The offset range that scenarios report as unreadable with `damage` and `damaged`.
 pub const DAMAGED: OffsetRange = OffsetRange {
     first: Offset(0),
     end: Offset(1),
 };
 
-/// The words of a message behind its kind: names, each with a value.
+/// The words that follow the message type in a command: flags and `name value` pairs.
 struct Words<'a>(&'a [&'a str]);
 
 impl Words<'_> {
@@ -27,7 +29,7 @@ impl Words<'_> {
         self.0.get(index + 1).copied()
     }
 
-    /// The value behind `name`; `-` is none.
+    /// Parses the value that follows `name`. Returns `None` if it is missing or `-`.
     fn get<T: FromStr>(&self, name: &str) -> Option<T> {
         let word = self.after(name).filter(|word| *word != "-")?;
         Some(word.parse().unwrap_or_else(|_| panic!("{name} {word}")))
@@ -37,7 +39,7 @@ impl Words<'_> {
         Epoch(self.get("epoch").expect("an epoch"))
     }
 
-    /// `5@1` behind `name`.
+    /// Parses the `offset@epoch` value that follows `name`, such as `5@1`.
     fn position(&self, name: &str) -> Option<OffsetAndEpoch> {
         let (offset, epoch) = self.after(name)?.split_once('@').expect("offset@epoch");
         Some(OffsetAndEpoch {
@@ -60,7 +62,7 @@ impl Words<'_> {
         }
     }
 
-    /// `records 3..5 of 2`: a batch for each record, of the epoch named.
+    /// Parses a clause such as `records 3..5 of 2` (offsets, then epoch) into one batch per record.
     fn records(&self) -> Vec<Batch> {
         let Some((first, end)) = self.after("records").and_then(|way| way.split_once("..")) else {
             return Vec::new();
@@ -79,10 +81,19 @@ impl Words<'_> {
     }
 }
 
-/// A request of `from`: `Vote epoch 3 last 5@1`, `PreVote ...`, `BeginQuorumEpoch epoch 3 at host`,
-/// `EndQuorumEpoch epoch 3 preferred 1,2`, `Fetch epoch 3 at 5@1 watermark 4 wait 0 full damaged`.
-/// The first three may be `for 2`, whoever gets them. `FetchSnapshot epoch 3 of 5@1 from 2`: a
-/// piece from the third batch on.
+/// Parses a request sent by replica `from`.
+///
+/// ```text
+/// Vote epoch 3 last 5@1
+/// PreVote epoch 3 last 5@1
+/// BeginQuorumEpoch epoch 3 at host
+/// EndQuorumEpoch epoch 3 preferred 1,2
+/// Fetch epoch 3 at 5@1 watermark 4 wait 0 full damaged
+/// FetchSnapshot epoch 3 of 5@1 from 2
+/// ```
+///
+/// The first three accept `for 2`, which addresses voter 2 regardless of who receives the request.
+/// In the last, `from 2` requests the chunk that starts at the snapshot's third batch.
 pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
     let words = Words(&text[1..]);
     let mut directory_id = DirectoryId::default();
@@ -151,9 +162,16 @@ pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
     }
 }
 
-/// A response, with its records: `Vote granted epoch 3`, `Vote refused error 74 epoch 3 leader 2`,
-/// `Fetch epoch 3 leader 2 watermark 5 records 5..7 of 3`, `Fetch diverging 3@1 ...`, `Fetch
-/// snapshot 5@1 ...`, `FetchSnapshot epoch 3 leader 2 part 5@1 from 0 size 5 records 0..2 of 1`.
+/// Parses a response and the batches that it carries.
+///
+/// ```text
+/// Vote granted epoch 3
+/// Vote refused error 74 epoch 3 leader 2
+/// Fetch epoch 3 leader 2 watermark 5 records 5..7 of 3
+/// Fetch epoch 3 leader 2 diverging 3@1
+/// Fetch epoch 3 leader 2 snapshot 5@1
+/// FetchSnapshot epoch 3 leader 2 part 5@1 from 0 size 5 records 0..2 of 1
+/// ```
 pub fn parse_response(text: &[&str]) -> (Response, Vec<Batch>) {
     let words = Words(&text[1..]);
     let (error, leader) = (ErrorCode(words.get("error").unwrap_or(0)), words.leader());
@@ -190,7 +208,7 @@ pub fn parse_response(text: &[&str]) -> (Response, Vec<Batch>) {
     (response, words.records())
 }
 
-/// Whether `response` answers a request such as this.
+/// Returns whether `request` and `response` belong to the same API.
 pub fn answers(request: &Request, response: &Response) -> bool {
     matches!(
         (request, response),
@@ -210,7 +228,7 @@ pub fn describe_message(message: &Message) -> String {
     };
     let Message { from, to, .. } = message;
     match message.known_as {
-        // Under which name a replica has asked is worth a word only where it is not the other's.
+        // Show the id that the sender addressed only if it differs from the receiver's real id.
         name if matches!(message.payload, Payload::Request(_)) && name != *to => {
             format!("{from} -> {to} (as {name}) {what}")
         }

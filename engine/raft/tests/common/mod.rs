@@ -1,7 +1,16 @@
-//! A quorum in memory: replicas, their disks, and the network between them, all by hand.
+//! A deterministic in-memory quorum: Raft cores, their disks and the network between them.
 //!
-//! Nothing happens by itself: messages wait until they are delivered, writes until the disk is told
-//! to go on, and each replica has its own clock. The scenarios and the randomized test drive it.
+//! The core performs no I/O, so [`Cluster`] turns its outputs into queued messages and disk writes.
+//! Nothing happens until the test asks for it, which lets scenarios and randomized tests choose the
+//! interleaving:
+//!
+//! - [`Cluster::deliver`] delivers one message.
+//! - [`Cluster::flush`] completes one log write, and [`Cluster::persist`] one election state write.
+//! - [`Cluster::advance`] moves the clock of one replica. Each replica has its own clock.
+//! - [`Cluster::run`] delivers messages and completes writes until the replicas are idle.
+//!
+//! The harness checks outgoing requests and granted votes against the simulated disk, so a test
+//! fails if a replica promises something that a crash could undo.
 #![allow(dead_code)]
 
 pub mod chance;
@@ -11,36 +20,36 @@ use messages::describe_message;
 use quorate_raft::*;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Messages and writes that may follow from each other without any time between them.
+/// The maximum number of steps in `Cluster::run` before the replicas are considered livelocked.
 const DELIVERIES_MAX: u32 = 50_000;
 
-/// Who is reached at an address where nobody is.
+/// The placeholder receiver of a message sent to an address where no replica listens.
 const NOBODY: NodeId = 0;
 
-/// A batch as it lies in a log. `value` stands for the records.
+/// A batch in a simulated log. `value` stands in for the contents of its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub meta: BatchMeta,
     pub value: u64,
 }
 
-/// One thing that the disk has been asked to do to the log.
+/// A pending log operation on a simulated disk.
 #[derive(Clone, Copy, Debug)]
 pub enum LogWrite {
     Append(Generation, Batch),
     Truncate(Generation, Offset),
-    /// The snapshot that ends there takes the place of the log.
+    /// Replaces the log with the snapshot that ends at the given position.
     Replace(Generation, OffsetAndEpoch),
 }
 
-/// A snapshot in this test is the log before its end, a batch a byte.
+/// A simulated snapshot: a copy of the log up to `id`. Each batch counts as one byte of its size.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub id: OffsetAndEpoch,
     pub content: Vec<Batch>,
 }
 
-/// A piece of a snapshot on its way to the disk.
+/// A downloaded snapshot chunk that has not been written to disk yet.
 #[derive(Clone, Debug)]
 pub struct Piece {
     id: OffsetAndEpoch,
@@ -49,16 +58,17 @@ pub struct Piece {
     content: Vec<Batch>,
 }
 
-/// What survives a crash, and what is on its way there.
+/// A replica's simulated disk: the durable state and the pending writes.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
-    /// All that the log and its snapshot stand for, from offset 0 on.
+    /// All durable batches from offset 0, including those that only a snapshot still covers.
     pub durable_log: Vec<Batch>,
-    /// Where the log begins.
+    /// The log start offset, with the epoch of the record before it.
     pub log_start: OffsetAndEpoch,
     pub snapshots: Vec<Snapshot>,
-    /// Pieces that were sent, and what is stored of them. A crash takes both.
+    /// Downloaded snapshot chunks waiting to be written. They are lost in a crash.
     pub pieces: VecDeque<Piece>,
+    /// The part of the snapshot download that has been written so far. It is lost in a crash.
     pub part: Vec<Batch>,
     pub durable_election: ElectionState,
     pub log_writes: VecDeque<LogWrite>,
@@ -66,7 +76,8 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Carries out the oldest write; the report for the core.
+    /// Completes the oldest pending log write. Returns the generation and end offset to report to
+    /// the core.
     pub fn write_log(&mut self) -> Option<(Generation, Offset)> {
         match self.log_writes.pop_front()? {
             LogWrite::Append(generation, batch) => {
@@ -87,7 +98,8 @@ impl Disk {
         }
     }
 
-    /// Stores the oldest piece. The snapshot, if it is whole now.
+    /// Writes the oldest pending snapshot chunk. Returns the chunk, and also the snapshot if it is
+    /// now complete.
     fn store(&mut self) -> Option<(Piece, Option<Snapshot>)> {
         let piece = self.pieces.pop_front()?;
         self.part
@@ -104,14 +116,14 @@ impl Disk {
         Some((piece, snapshot))
     }
 
-    /// Puts a snapshot beside the others.
+    /// Adds a snapshot, replacing any with the same id and keeping the list sorted by offset.
     fn keep(&mut self, snapshot: Snapshot) {
         self.snapshots.retain(|other| other.id != snapshot.id);
         self.snapshots.push(snapshot);
         self.snapshots.sort_by_key(|snapshot| snapshot.id.offset);
     }
 
-    /// What the core is to know of the snapshots.
+    /// Returns the id and size of each snapshot, for `Raft::know_snapshots`.
     fn stored_snapshots(&self) -> Vec<StoredSnapshot> {
         let stored = |snapshot: &Snapshot| StoredSnapshot {
             id: snapshot.id,
@@ -120,14 +132,15 @@ impl Disk {
         self.snapshots.iter().map(stored).collect()
     }
 
-    /// Where each epoch begins in the log itself.
+    /// Returns the start offset of each epoch, ignoring batches before the log start.
     pub fn epochs(&self) -> Vec<EpochStart> {
         let log = self.durable_log.iter();
         let kept = log.filter(|batch| batch.meta.base_offset >= self.log_start.offset);
         epochs_of(&kept.copied().collect::<Vec<_>>())
     }
 
-    /// Checks a request of replica `id` against what is durable, whatever the core thinks.
+    /// Asserts that everything `request` claims about its sender `id` is durable on this disk,
+    /// independently of the core's own bookkeeping.
     fn assert_may_leave(&self, id: NodeId, request: &Request) {
         let durable = self.durable_election;
         match request {
@@ -171,14 +184,14 @@ impl Disk {
         }
     }
 
-    /// The disk with everything that was asked for.
+    /// Returns a copy of the disk with all pending log writes applied.
     pub fn whole(&self) -> Self {
         let mut whole = self.clone();
         while whole.write_log().is_some() {}
         whole
     }
 
-    /// The log with everything that was asked for.
+    /// Returns the log as it will be once all pending writes have completed.
     pub fn log(&self) -> Vec<Batch> {
         self.whole().durable_log
     }
@@ -194,7 +207,7 @@ fn cut(log: &mut Vec<Batch>, end: Offset) {
         if last.meta.base_offset >= end {
             log.pop();
         } else {
-            // A log of a real follower is only ever cut at batch borders.
+            // A real follower only truncates at batch boundaries.
             last.meta.end_offset = end;
         }
     }
@@ -203,23 +216,23 @@ fn cut(log: &mut Vec<Batch>, end: Offset) {
 pub struct Node {
     pub config: Config,
     pub disk: Disk,
-    /// `None`: not running.
+    /// The replica's Raft core, or `None` while the replica is down.
     pub raft: Option<Raft>,
     pub now: Instant,
-    /// Requests that wait for a response of this replica.
+    /// Incoming requests that this replica has not responded to yet.
     pub tokens: BTreeMap<RequestToken, Asked>,
     pub high_watermark: Option<Offset>,
     pub is_shut_down: bool,
     pub conflicts: u32,
 }
 
-/// A request that came in.
+/// The details of an incoming request that are needed to route and check its response.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
     from: NodeId,
     id: RequestId,
     known_as: NodeId,
-    /// The epoch of the vote that it asks for, if it does.
+    /// The candidate's epoch if this is a Vote request, or `None` for pre-votes and other requests.
     vote: Option<Epoch>,
 }
 
@@ -235,39 +248,39 @@ pub struct Message {
     pub from: NodeId,
     pub to: NodeId,
     pub id: RequestId,
-    /// The id under which the replica that asks knows the other: a bootstrap server has a negative
-    /// one.
+    /// The node id that the requester uses for the responder. It is negative for a bootstrap
+    /// server.
     pub known_as: NodeId,
     pub payload: Payload,
 }
 
-/// The replicas and what is between them.
+/// A set of simulated replicas and the network that connects them.
 pub struct Cluster {
     pub voters: Vec<NodeId>,
     pub nodes: BTreeMap<NodeId, Node>,
     pub network: VecDeque<Message>,
-    /// Those that were asked to shut down and have not been started again.
+    /// Replicas that were asked to shut down and have not been restarted yet.
     pub shutting_down: Vec<NodeId>,
-    /// The host names of those that are no longer at `node1`, `node2`, ...
+    /// The host names of replicas that have moved from their default host (`node1`, `node2`, ...).
     pub moved: BTreeMap<NodeId, String>,
-    /// Further names, and where they lead.
+    /// Additional host names, each mapped to the replica that it resolves to.
     pub aliases: BTreeMap<String, NodeId>,
-    /// Batches in the response to a Fetch, at most.
+    /// The maximum number of batches in a Fetch or FetchSnapshot response.
     pub batches_per_response: usize,
-    /// Messages from or to these are lost as they are sent.
+    /// Replicas that are isolated from the network. Messages from or to them are dropped when sent.
     pub cut_off: Vec<NodeId>,
-    /// One line for each message and each change.
+    /// The event trace, with one line per message or state change.
     pub trace: Vec<String>,
     pub is_tracing: bool,
-    /// Who has a higher priority than the others.
+    /// The voter that is configured with a higher leader priority than the others, if any.
     pub preferred: Option<NodeId>,
-    /// Fetches that each replica keeps in flight.
+    /// The number of Fetch requests that each replica is configured to keep in flight.
     pub pipeline_depth: usize,
-    /// Replicas that no random step starts again.
+    /// Replicas that `random_step` must not restart.
     pub dead: Vec<NodeId>,
-    /// What batches say of the voters, by their values.
+    /// Every voters record appended so far, keyed by the `value` of the batch that represents it.
     pub voters_records: BTreeMap<u64, VotersRecord>,
-    /// The voters that the quorum was formatted with, if its log names them.
+    /// The initial voters from formatting, or `None` if the quorum starts with static voters.
     pub first_voters: Option<VotersRecord>,
     next_token: u64,
     next_value: u64,
@@ -309,7 +322,7 @@ impl Cluster {
         }
     }
 
-    /// The voters, each where it is now.
+    /// Returns the configured voters with their current endpoints.
     fn voter_set(&self) -> VoterSet {
         let voter = |id: &NodeId| Voter {
             key: ReplicaKey::of(*id),
@@ -318,21 +331,21 @@ impl Cluster {
         VoterSet::new(self.voters.iter().map(voter).collect())
     }
 
-    /// Where `id` is reached.
+    /// Returns the current endpoint of replica `id`.
     fn home(&self, id: NodeId) -> Endpoint {
         let moved = self.moved.get(&id);
         moved.map_or_else(|| endpoint(id), |host| endpoint_of(host))
     }
 
-    /// Who is reached at `endpoint`.
+    /// Resolves `endpoint`, which may be an alias, to the id of a replica.
     fn at(&self, endpoint: &Endpoint) -> Option<NodeId> {
         let mut ids = self.nodes.keys().chain(&self.voters);
         let at_home = ids.find(|id| self.home(**id) == *endpoint);
         at_home.or(self.aliases.get(&*endpoint.host)).copied()
     }
 
-    /// The configuration of `id` names the voters where they are now. It counts from the next start
-    /// on.
+    /// Updates the configuration of replica `id` with the current endpoints of itself and all
+    /// voters. Takes effect at the replica's next start.
     pub fn configure(&mut self, id: NodeId) {
         let (voters, local_endpoint) = (self.voter_set(), self.home(id));
         let config = &mut self.nodes.get_mut(&id).expect("a replica").config;
@@ -361,8 +374,9 @@ impl Cluster {
         }
     }
 
-    /// A replica that is not running yet; `epochs` are those of its records, one a batch. It takes
-    /// the place of an earlier one, whose messages are lost.
+    /// Adds a stopped replica whose log has one single-record batch for each entry of `epochs`.
+    ///
+    /// Replaces any existing replica with this id, and drops in-flight messages from and to it.
     pub fn add(&mut self, id: NodeId, epochs: &[i32], election: ElectionState) {
         let batch = |(index, epoch): (usize, &i32)| {
             let base = i64::try_from(index).expect("small logs");
@@ -419,8 +433,10 @@ impl Cluster {
         self.carry_out(id, out, &[]);
     }
 
-    /// Memory is lost; the disk keeps what it had, and by chance more: the first `log_writes` and
-    /// `election_writes` of those that were on their way.
+    /// Crashes replica `id`, discarding its in-memory state.
+    ///
+    /// `log_writes` and `election_writes` say how many of the oldest pending writes of each kind
+    /// still reach the disk. The rest are lost.
     pub fn crash(&mut self, id: NodeId, log_writes: usize, election_writes: usize) {
         let node = self.nodes.get_mut(&id).expect("a replica");
         node.raft = None;
@@ -441,7 +457,8 @@ impl Cluster {
         self.note(format!("{id} crashes"));
     }
 
-    /// What `id` has asked gets a response to nobody: its next life begins to count anew.
+    /// Changes the ids of all outstanding requests from replica `id`, so that it ignores their
+    /// responses. This is necessary because a restarted replica reuses request ids.
     fn forget_asked_by(&mut self, id: NodeId) {
         const NOBODYS: u64 = 1 << 40;
         for message in &mut self.network {
@@ -460,7 +477,8 @@ impl Cluster {
         }
     }
 
-    /// Requests that `to` has and has not responded fail: all, or those of `from`.
+    /// Fails the requests pending at replica `to` with a disconnect. If `from` is given, only that
+    /// sender's requests fail.
     pub fn break_connections(&mut self, from: Option<NodeId>, to: NodeId) {
         let node = self.nodes.get_mut(&to).expect("a replica");
         let is_broken = |requester: NodeId| from.is_none_or(|from| from == requester);
@@ -492,7 +510,10 @@ impl Cluster {
         self.nodes.get(&id).is_some_and(|node| node.raft.is_some())
     }
 
-    /// Hands something to the core of `id`, ends its turn, and carries out what it asks for.
+    /// Runs `act` as one iteration of the Raft core of replica `id`, and executes the outputs.
+    /// Returns `None` if the replica is not running.
+    ///
+    /// `batches` holds the records of the response that `act` delivers, if any.
     pub fn step<T>(
         &mut self,
         id: NodeId,
@@ -511,6 +532,7 @@ impl Cluster {
         Some(result)
     }
 
+    /// Appends one client record at replica `id`, and returns whether it was accepted.
     pub fn append(&mut self, id: NodeId) -> bool {
         let value = self.next_value;
         self.next_value += 1;
@@ -544,7 +566,7 @@ impl Cluster {
         }
     }
 
-    /// Ticks `id` at its next deadline; its clock moves there.
+    /// Advances the clock of replica `id` to its next deadline, and fires its timers.
     pub fn timeout(&mut self, id: NodeId) {
         let Some(due) = self.nodes[&id].raft.as_ref().and_then(Raft::next_deadline) else {
             return;
@@ -554,7 +576,7 @@ impl Cluster {
         self.step(id, &[], |raft, now, out| raft.on_tick(now, out));
     }
 
-    /// Moves the clock of `id` on, firing what becomes due on the way, message after message.
+    /// Advances the clock of replica `id` by `ms`, firing each timer at its deadline.
     pub fn advance(&mut self, id: NodeId, ms: u64) {
         let until = self.nodes[&id].now.plus_ms(ms);
         loop {
@@ -567,6 +589,8 @@ impl Cluster {
         self.nodes.get_mut(&id).expect("a replica").now = until;
     }
 
+    /// Completes the oldest pending election state write of replica `id`. Returns `false` if there
+    /// is none.
     pub fn persist(&mut self, id: NodeId) -> bool {
         let disk = &mut self.nodes.get_mut(&id).expect("a replica").disk;
         let Some((seq, election)) = disk.election_writes.pop_front() else {
@@ -580,7 +604,8 @@ impl Cluster {
         true
     }
 
-    /// Makes a snapshot of what is committed, if there is anything new.
+    /// Takes a snapshot of the committed, flushed records of replica `id`, unless the newest
+    /// snapshot already covers them. Returns whether a snapshot was taken.
     pub fn make_snapshot(&mut self, id: NodeId) -> bool {
         let node = self.nodes.get_mut(&id).expect("a replica");
         let Some(raft) = node.raft.as_mut() else {
@@ -612,7 +637,8 @@ impl Cluster {
         true
     }
 
-    /// Lets the log begin at `start`, or where the newest snapshot ends if that is earlier.
+    /// Advances the log start of replica `id` to `start`, but not past the end of its newest
+    /// snapshot. Does nothing while log writes are pending.
     pub fn trim(&mut self, id: NodeId, start: Offset) {
         let node = self.nodes.get_mut(&id).expect("a replica");
         let Some(raft) = node.raft.as_mut() else {
@@ -631,7 +657,7 @@ impl Cluster {
             return;
         }
         node.disk.log_start = OffsetAndEpoch { offset, epoch };
-        // Older ones are of no use any more.
+        // Only the newest snapshot is still needed.
         let newest = node.disk.snapshots.len() - 1;
         node.disk.snapshots.drain(..newest);
         raft.on_log_trimmed(node.disk.log_start);
@@ -640,7 +666,8 @@ impl Cluster {
         self.step(id, &[], |_, _, _| ());
     }
 
-    /// Stores the oldest piece of a snapshot that is loaded.
+    /// Writes the oldest pending snapshot chunk of replica `id` and notifies its core. Returns
+    /// `false` if no chunk is pending.
     fn store(&mut self, id: NodeId) -> bool {
         let node = self.nodes.get_mut(&id).expect("a replica");
         let Some((piece, whole)) = node.disk.store() else {
@@ -665,6 +692,8 @@ impl Cluster {
         true
     }
 
+    /// Completes one pending snapshot or log write of replica `id`. Returns `false` if there is
+    /// none.
     pub fn flush(&mut self, id: NodeId) -> bool {
         if self.store(id) {
             return true;
@@ -680,8 +709,9 @@ impl Cluster {
         true
     }
 
-    /// Everything that needs no time to pass, in a fixed order: files, logs, then the oldest
-    /// message.
+    /// Runs the replicas in `among` until they are idle, without advancing any clock.
+    ///
+    /// The order is fixed: election state and log writes come first, then the oldest message.
     pub fn run(&mut self, among: &[NodeId]) {
         for _ in 0..DELIVERIES_MAX {
             let is_busy = among.iter().any(|id| self.persist(*id) | self.flush(*id));
@@ -695,8 +725,8 @@ impl Cluster {
         panic!("the replicas do not come to rest");
     }
 
-    /// A request made by hand, in the name of `from`, is there at once. Nobody waits for its
-    /// response.
+    /// Immediately delivers a synthetic request to `to`, as if `from` had sent it. No replica waits
+    /// for the response.
     pub fn hand(&mut self, from: NodeId, to: NodeId, request: Request) {
         self.network.push_back(Message {
             from,
@@ -708,7 +738,7 @@ impl Cluster {
         self.deliver(self.network.len() - 1);
     }
 
-    /// Takes the message at `index` off the network and gives it to its receiver.
+    /// Removes the message at `index` from the network and delivers it to its receiver.
     pub fn deliver(&mut self, index: usize) {
         let message = self.network.remove(index).expect("a message");
         let Message {
@@ -829,7 +859,7 @@ impl Cluster {
                 let payload = Payload::Request(request);
                 self.post(Message {
                     from: id,
-                    // Nobody is at the other end: the connection is refused when it is delivered.
+                    // A request to an unknown address fails on delivery with a refused connection.
                     to: self.at(&to.endpoint).unwrap_or(NOBODY),
                     id: request_id,
                     known_as: to.id,
@@ -917,7 +947,7 @@ impl Cluster {
                 epoch,
                 record,
             } => {
-                // The first one follows a record that sets the kraft.version.
+                // The first voters record is preceded by a record that sets `kraft.version`.
                 if base_offset < record.offset {
                     let meta = BatchMeta {
                         base_offset,
@@ -938,7 +968,7 @@ impl Cluster {
                     end_offset: Offset(record.offset.0 + 1),
                     epoch,
                 };
-                // One record of this epoch at this offset.
+                // The epoch and offset identify a record, so they make the value unique.
                 let value = (1 << 62) + (u64::from(epoch.0.unsigned_abs()) << 32);
                 let value = value + record.offset.0.unsigned_abs();
                 let write = LogWrite::Append(generation, Batch { meta, value });
@@ -1038,7 +1068,7 @@ impl Cluster {
     }
 }
 
-/// The records in these batches that name the voters.
+/// Returns the voters records contained in `batches`, looking them up in `known`.
 fn records_in(known: &BTreeMap<u64, VotersRecord>, batches: &[Batch]) -> Vec<VotersRecord> {
     let records = batches.iter().filter_map(|batch| known.get(&batch.value));
     records.cloned().collect()

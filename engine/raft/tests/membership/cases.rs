@@ -1,4 +1,5 @@
-//! Single situations in which a wrong rule loses records, or stops a quorum whose majority lives.
+//! Scenarios in which an incorrect membership rule would lose records, or stall a quorum that still
+//! has a live majority.
 
 use super::*;
 
@@ -38,7 +39,7 @@ pub(super) fn others(cluster: &Cluster, leader: NodeId) -> Vec<NodeId> {
         .collect()
 }
 
-/// Whether a replica that is no voter has just had all that is committed.
+/// Returns whether `leader` has seen observer `id` caught up within the last 100 ms.
 pub(super) fn has_caught_up(cluster: &Cluster, leader: NodeId, id: NodeId) -> bool {
     let now = cluster.nodes[&leader].now;
     let described = cluster.raft(leader).describe(now);
@@ -47,7 +48,7 @@ pub(super) fn has_caught_up(cluster: &Cluster, leader: NodeId, id: NodeId) -> bo
     caught_up.any(|one| one.last_caught_up.is_some_and(|at| now.ms_since(at) < 100))
 }
 
-/// Commits the change while `absent` are cut off.
+/// Appends `change`, isolates the replicas in `absent`, and runs until the change is committed.
 fn change_without(cluster: &mut Cluster, leader: NodeId, absent: &[NodeId], change: &VoterChange) {
     let offset = change_by(cluster, leader, change).expect("a change that may be made");
     cut_off(cluster, absent);
@@ -70,7 +71,8 @@ pub(super) fn has_new_leader(cluster: &Cluster, before: Epoch) -> bool {
     })
 }
 
-/// Voter 3 has missed two additions, and with the new voters it is the majority.
+/// One voter misses the addition of two new voters. After the other original voters crash, it must
+/// form a majority with the two voters that its log does not list.
 #[test]
 fn voter_that_missed_additions_elects_a_new_voter() {
     let mut cluster = start(3);
@@ -101,7 +103,8 @@ fn voter_that_missed_additions_elects_a_new_voter() {
     });
 }
 
-/// The leader dies after only the voter that it removes could have read of the removal.
+/// The leader crashes after appending a removal that only the removed voter could have fetched. The
+/// other two voters still need that voter for a majority.
 #[test]
 fn removed_voter_still_helps_to_elect_a_leader() {
     let mut cluster = start_with(&[1, 2, 3, 4], 5);
@@ -114,7 +117,7 @@ fn removed_voter_still_helps_to_elect_a_leader() {
     cut_off(&mut cluster, &[second, third]);
     let mut chance = Chance(5);
     for _ in 0..600 {
-        // Long before an election.
+        // These 600 ms are too short to trigger an election.
         let (from, to) = (
             chance.pick(&[first, removed]),
             chance.pick(&[first, removed]),
@@ -131,7 +134,8 @@ fn removed_voter_still_helps_to_elect_a_leader() {
     });
 }
 
-/// Conformance 220, 226.
+/// Conformance 220, 226. Checks that a voter change is rejected until the previous one is
+/// committed.
 #[test]
 fn change_waits_for_the_one_before() {
     let mut cluster = start(8);
@@ -150,20 +154,22 @@ fn change_waits_for_the_one_before() {
     change_by(&mut cluster, first, &five).expect("a change");
 }
 
-/// Conformance 227.
+/// Conformance 227. Checks that a new leader rejects voter changes until it has committed a record
+/// of its own epoch.
 #[test]
 fn new_leader_changes_nothing_before_it_has_committed() {
     let mut cluster = start_with(&[1, 2, 3, 4], 9);
     let first = leader(&cluster).expect("a leader");
     let epoch = cluster.raft(first).epoch();
-    // A leader that took the old high watermark for its own would see nothing in its way.
+    // Let all replicas learn the high watermark. A new leader that wrongly adopted it as its own
+    // would then allow the change.
     let committed = cluster.nodes[&first].high_watermark;
     settle(&mut cluster, "not all know what is committed", |cluster| {
         let mut nodes = cluster.nodes.values();
         committed.is_some() && nodes.all(|node| node.high_watermark >= committed)
     });
     crash(&mut cluster, &[first]);
-    // It takes appends, and nobody has any of them yet.
+    // Wait for a new leader that accepts appends but has committed nothing in its epoch.
     let begins = |id: NodeId, cluster: &Cluster| {
         let now = cluster.nodes[&id].now;
         let described = cluster.raft(id).describe(now);
@@ -179,7 +185,8 @@ fn new_leader_changes_nothing_before_it_has_committed() {
     assert_eq!(refused, Err(VoterChangeError::NotReady));
 }
 
-/// Conformance 259. An addition that nobody else has is cut off, and the voter counts as before.
+/// Conformance 259. When an unreplicated voter addition is truncated, the former leader reverts to
+/// the previous voter set.
 #[test]
 fn truncated_change_brings_the_voters_before_it_back() {
     let mut cluster = start(14);
@@ -206,7 +213,8 @@ fn truncated_change_brings_the_voters_before_it_back() {
     });
 }
 
-/// Conformance 237. One of three is dead: without another live one the rest would need it.
+/// Conformance 237. With one of three voters down, removing a live voter is rejected, because the
+/// remaining majority would depend on the dead one.
 #[test]
 fn live_voter_stays_while_the_rest_has_no_majority() {
     let mut cluster = start(10);
@@ -250,7 +258,8 @@ fn has_fetches_of_all(cluster: &Cluster, leader: NodeId) -> bool {
     described.is_some_and(|one| one.voters.iter().all(|voter| voter.last_fetch.is_some()))
 }
 
-/// Conformance 238. The leader hands over, and its successor removes it.
+/// Conformance 238. A leader that is asked to remove itself transfers leadership, and its successor
+/// performs the removal.
 #[test]
 fn leader_that_is_removed_hands_over_first() {
     let mut cluster = start(12);

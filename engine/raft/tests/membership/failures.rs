@@ -1,11 +1,12 @@
-//! Changes that are requested just after a failure, while the leader still has a recent Fetch of
-//! the failed replica.
+//! Tests of membership changes requested just after a replica fails, while its last Fetch is recent
+//! enough to make it look alive to the leader.
 
 use super::cases::*;
 use super::situations::{insist, is_reached, let_pass, lose, reassign};
 use super::*;
 
-/// A quorum in which everybody has just fetched, its leader, and its other voters.
+/// Starts a quorum in which every replica has just fetched. Returns the cluster, the leader and the
+/// other voters.
 fn in_sync(voters: &[NodeId], seed: u64) -> (Cluster, NodeId, Vec<NodeId>) {
     let mut cluster = start_with(voters, seed);
     let first = leader(&cluster).expect("a leader");
@@ -16,7 +17,7 @@ fn in_sync(voters: &[NodeId], seed: u64) -> (Cluster, NodeId, Vec<NodeId>) {
     (cluster, first, rest)
 }
 
-/// The sets of voters that were written, oldest first, without repeats.
+/// Returns the voter sets appended so far, oldest first, without consecutive duplicates.
 fn written(cluster: &Cluster) -> Vec<Vec<NodeId>> {
     let ids = |record: &VotersRecord| -> Vec<NodeId> {
         record
@@ -36,7 +37,7 @@ fn sorted<const N: usize>(mut ids: [NodeId; N]) -> Vec<NodeId> {
     ids.to_vec()
 }
 
-/// Repeats a request for as long as the leader is not ready. Returns the final result.
+/// Retries `ask` every 100 ms while it returns `NotReady`, and returns the first other result.
 fn outcome(
     cluster: &mut Cluster,
     leader: NodeId,
@@ -105,7 +106,8 @@ fn responses_for_an_earlier_request_do_not_count() {
     assert_eq!(cluster.raft(first).awaited_replicas(now), [rest[1]]);
 }
 
-/// The voter fails after the target is written, and before the first step.
+/// A voter fails after the reassignment target is appended but before the first step. The leader
+/// must remove that voter first.
 #[test]
 fn voter_that_has_just_failed_goes_first() {
     for dead in 0..2 {
@@ -122,7 +124,8 @@ fn voter_that_has_just_failed_goes_first() {
     }
 }
 
-/// The way back removes voter 4. Without it, the majority would need a voter that has just failed.
+/// Cancelling the reassignment removes voter 4 again. That step must wait, because the remaining
+/// majority would depend on a voter that has just failed.
 #[test]
 fn step_of_a_cancel_waits_for_a_majority_of_its_voters() {
     let (mut cluster, first, rest) = in_sync(&[1, 2], 64);
@@ -161,7 +164,8 @@ fn same_target_is_not_appended_twice() {
     assert_eq!(cluster.voters_records.len(), 3, "another order is news");
 }
 
-/// The operator may mean a new data directory that has not fetched yet.
+/// A reassignment to the current voters is rejected while one is down, because the operator may
+/// mean a replacement data directory that has not fetched yet.
 #[test]
 fn present_voters_are_no_target_while_one_of_them_is_down() {
     let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 66);

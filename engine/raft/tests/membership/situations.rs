@@ -1,5 +1,5 @@
-//! More single situations: reassignments that are disturbed, disks and addresses that change, the
-//! move from configured voters to voters in the log.
+//! Membership scenarios: interrupted reassignments, replaced disks, changed addresses, and the
+//! upgrade from static voters to voters stored in the log.
 
 use super::cases::*;
 use super::*;
@@ -13,7 +13,7 @@ pub(super) fn reassign(cluster: &mut Cluster, ids: &[NodeId]) -> Result<Offset, 
     asked.expect("a running leader")
 }
 
-/// Takes what was asked of a leader that was not ready yet.
+/// Retries `ask` until it succeeds, running the cluster in between. Panics after 200 attempts.
 pub(super) fn insist(
     cluster: &mut Cluster,
     mut ask: impl FnMut(&mut Cluster) -> Result<Offset, VoterChangeError>,
@@ -44,7 +44,7 @@ pub(super) fn is_reached(cluster: &Cluster, ids: &[NodeId]) -> bool {
     })
 }
 
-/// Fetches on, until `ms` have passed for `id`.
+/// Runs the cluster until the clock of replica `id` has advanced by at least `ms`.
 pub(super) fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
     let since = cluster.nodes[&id].now;
     settle(cluster, "time stands still", |cluster| {
@@ -52,14 +52,15 @@ pub(super) fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
     });
 }
 
-/// Ends `id` for good, and waits until the leader has missed it.
+/// Crashes replica `id` permanently, and waits two fetch timeouts so that the leader notices.
 pub(super) fn lose(cluster: &mut Cluster, leader: NodeId, id: NodeId) {
     crash(cluster, &[id]);
     let fetch_timeout_ms = cluster.nodes[&leader].config.fetch_timeout_ms;
     let_pass(cluster, leader, fetch_timeout_ms * 2);
 }
 
-/// Conformance 264.
+/// Conformance 264. Checks that a restarted voter uses the newest voter set in its log, even if
+/// that set is uncommitted.
 #[test]
 fn restarted_voter_counts_the_voters_of_its_log() {
     let mut cluster = start(20);
@@ -77,8 +78,8 @@ fn restarted_voter_counts_the_voters_of_its_log() {
     assert_eq!(voters_of(&cluster, first).len(), 4, "committed or not");
 }
 
-/// A leader that stops in the middle of a reassignment leaves the leadership to a voter that stays,
-/// although another one comes before it.
+/// A leader that shuts down during a reassignment names a voter that will stay as its successor,
+/// even though a departing voter comes earlier in the voter set.
 #[test]
 fn voter_that_is_to_go_does_not_take_over() {
     let mut cluster = start(21);
@@ -113,7 +114,8 @@ fn voter_that_is_to_go_does_not_take_over() {
     assert!(preferred.contains(&staying) && !preferred.contains(&leaving));
 }
 
-/// After each number of steps: the leader dies, somebody cancels, or wants other voters.
+/// Interrupts a reassignment after each of its steps with a leader crash, a cancellation or a new
+/// target, and checks the final voter set.
 #[test]
 fn reassignment_survives_a_new_leader_a_cancel_and_a_new_target_at_each_step() {
     for steps in 1..=6 {
@@ -164,12 +166,13 @@ fn reassignment_survives_a_new_leader_a_cancel_and_a_new_target_at_each_step() {
     }
 }
 
-/// The voters of these tests keep telling a new leader where they are.
+/// Returns whether the cluster has a leader, to which `calm_down` periodically reports the
+/// replicas' endpoints.
 fn introduced(cluster: &Cluster) -> bool {
     leader(cluster).is_some()
 }
 
-/// Conformance 243.
+/// Conformance 243. Checks that updating a voter's address preserves the reassignment in progress.
 #[test]
 fn corrected_address_keeps_the_target() {
     let mut cluster = start(30);
@@ -195,7 +198,8 @@ fn corrected_address_keeps_the_target() {
     assert!(target.iter().any(|key| key.id == 6));
 }
 
-/// It has none of the records that the old disk acknowledged.
+/// A replacement disk must not count towards a commit under the old voter's id, because it starts
+/// without the records that the old disk acknowledged.
 #[test]
 fn new_disk_does_not_count_under_the_old_id() {
     let mut cluster = start(31);
@@ -219,7 +223,8 @@ fn new_disk_does_not_count_under_the_old_id() {
     assert_eq!(cluster.nodes[&first].high_watermark, before);
 }
 
-/// From the moment when the new disk fetches, the id never stands for the old one alone.
+/// Once a replacement disk fetches, the leader either resolves the node id to the new directory or
+/// reports that the id has two directories.
 #[test]
 fn id_of_a_lost_disk_stands_for_the_new_one() {
     let mut cluster = start(36);
@@ -273,7 +278,8 @@ fn removed_voter_does_not_depose_a_leader_that_others_hear() {
     assert_eq!(cluster.raft(second).epoch(), epoch);
 }
 
-/// Nobody but the removed one fetches: the others may have elected another leader.
+/// Fetches from a removed voter must not extend the leader's lease, because the remaining voters
+/// may have elected another leader.
 #[test]
 fn removed_voter_keeps_no_leader_in_office() {
     let mut cluster = start_with(&[1, 2, 3, 4], 33);
@@ -336,7 +342,7 @@ fn single_change_and_reassignment_exclude_each_other() {
     insist(&mut cluster, |cluster| {
         reassign(cluster, &[first, second, 6])
     });
-    // It removes what it can, then waits for 6.
+    // The leader removes the voters that it can, then waits for replica 6.
     let_pass(&mut cluster, first, 500);
     let length = cluster.voters_records.len();
     let key = voter(&cluster, second).key;
@@ -351,8 +357,8 @@ fn upgrade(cluster: &mut Cluster) -> Result<Offset, VoterChangeError> {
     asked.expect("a running leader")
 }
 
-/// Conformance 255. The leader dies before or after others have the record, and its successor
-/// upgrades again or finds it done.
+/// Conformance 255. The leader crashes before or after the first voters record is replicated. The
+/// next leader either repeats the upgrade or finds it complete.
 #[test]
 fn voters_move_to_the_log_once_each_is_known_whoever_dies() {
     for fetched in 0..6 {
@@ -396,8 +402,8 @@ fn voters_move_to_the_log_once_each_is_known_whoever_dies() {
     }
 }
 
-/// Conformance 215, 216, 217. Its first leader writes the voters that a quorum was formatted with,
-/// and no later one does.
+/// Conformance 215, 216, 217. Only the first leader appends the initial voter set that the quorum
+/// was formatted with.
 #[test]
 fn first_leader_writes_the_voters_that_the_quorum_was_formatted_with() {
     for is_formatted in [false, true] {
@@ -423,7 +429,8 @@ fn first_leader_writes_the_voters_that_the_quorum_was_formatted_with() {
     }
 }
 
-/// Conformance 244.
+/// Conformance 244. Checks that a leader that restarts at a new address updates its own entry in
+/// the voter set.
 #[test]
 fn leader_corrects_its_own_address() {
     let mut cluster = start_with(&[1], 51);
@@ -437,7 +444,8 @@ fn leader_corrects_its_own_address() {
     });
 }
 
-/// A removed voter that stood for election without pre-votes cannot follow an older epoch.
+/// A removed voter that raised its epoch by campaigning without pre-votes cannot follow a leader of
+/// an older epoch, so the quorum must eventually move to a newer one.
 #[test]
 fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
     let mut cluster = start_with(&[1, 2, 3, 4], 52);
@@ -473,7 +481,8 @@ fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
     });
 }
 
-/// A test that finds no mistake shows nothing: each is made on purpose in a run of its own.
+/// Verifies that these tests detect bugs: reruns the test binary with each membership mutant
+/// injected, and expects a failure.
 #[cfg(feature = "mutants")]
 #[test]
 fn mistakes_with_voters_are_found() {
@@ -491,7 +500,7 @@ fn mistakes_with_voters_are_found() {
             let run = run.env("RUST_BACKTRACE", "0").stdout(Stdio::piped());
             let mut child = run.spawn().expect("it runs");
             let output = BufReader::new(child.stdout.take().expect("a pipe"));
-            // The first failure is enough.
+            // One failing test is enough, so stop the run early.
             let has_failed =
                 (output.lines().map_while(Result::ok)).any(|line| line.ends_with("FAILED"));
             if has_failed {
