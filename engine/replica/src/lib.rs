@@ -1,9 +1,13 @@
-//! One member of the quorum without I/O: a loop tells it what happened, and carries out what it
-//! wants.
+//! One member of a Quorate quorum, as a state machine without I/O.
 //!
-//! [`replica`] ties the raft core to the log's bytes; [`client_service`] responds to clients from
-//! it; [`member`] combines both with the shutdown. The node, the simulator and the fuzzer drive the
-//! same code. Nothing here starts a thread, opens a file or a socket, or reads a clock.
+//! A driver (the node's raft loop, the simulator or the fuzzer) feeds in messages, disk completions
+//! and the current time, and executes the work that the member emits. The member itself starts no
+//! threads, opens no files or sockets, and reads no clock, so all drivers exercise the same code.
+//!
+//! - [`replica`] connects the Raft core, which sees only offsets and epochs, to the records in the
+//!   log.
+//! - [`client_service`] answers Kafka client requests from the replica.
+//! - [`member`] combines the two, and adds graceful shutdown.
 #![forbid(unsafe_code)]
 
 pub mod client_service;

@@ -1,18 +1,18 @@
-//! What time it is, for code that reads no clock: a loop reads both once and hands them down.
+//! The current time, which the event loop reads once and passes to code that has no clock.
 
 use quorate_raft::Instant;
 
-/// One reading of both clocks.
+/// The current time on both the monotonic clock and the wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic; all timers.
+    /// Monotonic time, used for all timers.
     pub instant: Instant,
-    /// Wall clock in ms since the Unix epoch; only for record timestamps and for people.
+    /// Wall-clock time in milliseconds since the Unix epoch. It is never used for timers.
     pub wall_ms: i64,
 }
 
 impl Now {
-    /// The wall-clock ms of an earlier (or later) `instant`.
+    /// Converts a past or future `instant` to wall-clock milliseconds.
     #[must_use]
     pub fn wall_ms_of(self, instant: Instant) -> i64 {
         self.wall_ms - self.instant.ms_since(instant).cast_signed()

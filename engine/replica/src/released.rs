@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! Compatibility shims that keep the API of release 0.2.0 available.
 
 #![allow(missing_docs)] // hidden where they are exported
 
@@ -392,7 +392,8 @@ impl Forward {
     }
 }
 
-/// None is made: DescribeQuorum reaches the leader as a [`Forward`].
+/// An uninhabited type kept for compatibility. DescribeQuorum is sent to the leader as a
+/// [`Forward`].
 #[derive(Debug)]
 pub struct LeaderQuestion(Infallible);
 

@@ -1,4 +1,5 @@
-//! What a member of the quorum asks of its driver: the raft loop, the simulator or the fuzzer.
+//! The I/O and background jobs that a member asks its driver (raft loop, simulator or fuzzer) to
+//! execute.
 
 pub(crate) mod batch_check;
 pub(crate) mod batch_keys;
@@ -20,14 +21,14 @@ use read_id::ReadId;
 use response::Answer;
 use snapshot_tasks::SnapshotTask;
 
-/// One thing that the driver must do, in the order given.
+/// An action for the driver to execute. Actions must be started in the order they are emitted.
 #[derive(Debug)]
 #[doc(hidden)]
 #[repr(u8)] // a plain tag is quicker to test
 pub enum Work {
-    /// Send a request to a peer. One that is still in flight to it is obsolete.
+    /// Send a request to a peer, superseding any request still in flight to that peer.
     Send(Peer, RequestId, Request),
-    /// Respond to a peer's request, with these batches behind the response to a Fetch.
+    /// Respond to a peer's request, attaching the given record or snapshot data.
     Respond(RequestToken, Response, Vec<Bytes>),
     /// Respond to a client's request.
     Answer(Answer),
@@ -35,39 +36,39 @@ pub enum Work {
     Log(LogCommand),
     /// Write the quorum-state file, then call `Member::on_election_persisted`.
     PersistElection(ElectionSeq, ElectionState),
-    /// Store this version of the holders of voter ids, for the member with this data directory.
-    /// Then call `Member::on_holders_stored`.
+    /// Store this version of the voter identity table, tagged with the local directory id. Then
+    /// call `Member::on_holders_stored`.
     StoreHolders(u64, DirectoryId, Vec<Holder>),
     /// Read from the log, then call `Replica::on_read`.
     Read(ReadId, ReadPlan),
     /// Read from a snapshot, then call `Replica::on_read`.
     ReadSnapshot(ReadId, SnapshotRead),
-    /// Carry out work on snapshots, one after the other, then call `Replica::on_snapshot_done`.
+    /// Run a snapshot task after all earlier ones, then call `Replica::on_snapshot_done`.
     Snapshot(SnapshotTask),
     /// Repair a segment with the records of the voters at these endpoints, then call
     /// `Replica::on_repaired`.
     Repair(SegmentRepair, Vec<Endpoint>),
     /// Check batches, hash their keys or filter them, then call `Member::on_checked`.
     Check(BatchCheck),
-    /// Pass a request on to the leader, then call `Member::on_forwarded`.
+    /// Forward a request to the leader, then call `Member::on_forwarded`.
     Forward(Forward),
-    /// Report that the high watermark rose to here.
+    /// Report that the high watermark has advanced to this offset.
     Committed(Offset),
     /// Report the replica's new role, its epoch, the leader if known, and the reason.
     Became(Role, Epoch, Option<NodeId>, &'static str),
-    /// Report a message that conflicts with what this member knows to be true, and its sender.
+    /// Report a peer message that contradicts this member's state, with its sender if known.
     Conflict(&'static str, Option<NodeId>),
-    /// Report that the log cannot be read where it should be sound.
+    /// Report an unexpected failure to read the log or a snapshot.
     ReadFault(ReadError),
 }
 
-/// What a replica emits. The member passes the work on, and takes the rest itself.
+/// An output of the replica. The member passes work on to the driver and handles the rest itself.
 #[derive(Debug)]
 #[doc(hidden)]
 pub enum Emitted {
     Work(Work),
-    /// A read for a consumer is done: whole committed batches, or the consumer's error.
+    /// A consumer's disk read has completed, with whole batches or an error code.
     ConsumerRead(ReadId, Result<Bytes, ErrorCode>),
-    /// The graceful shutdown is over.
+    /// The Raft core has finished its graceful shutdown.
     ShutdownComplete,
 }

@@ -1,8 +1,12 @@
-//! The coordinator of consumer groups, in Kafka's classic protocol. It has no I/O and no clock.
+//! A consumer group coordinator for Kafka's classic group protocol.
 //!
-//! The leader of the quorum has one [`Coordinator`] for its epoch. Committed offsets are records
-//! of the log, which it reaches through [`OffsetLog`]. So are the members of each stable group: the
-//! next coordinator begins with them.
+//! The leader of the quorum coordinates all groups, with one [`Coordinator`] per leader epoch. The
+//! crate performs no I/O and reads no clock: the caller passes in decoded requests and the current
+//! time, and sends the responses.
+//!
+//! Committed offsets are stored as records in the replicated log, which the coordinator accesses
+//! through [`OffsetLog`]. The membership of each stable group is stored in the log as well, so a
+//! change of leader does not force a rebalance.
 #![forbid(unsafe_code)]
 
 mod coordinator;

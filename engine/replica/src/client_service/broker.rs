@@ -14,33 +14,33 @@ use quorate_wire::describe_configs::DescribedConfig;
 use quorate_wire::{BrokerEndpoint, LeaderIdAndEpoch, Uuid};
 use std::sync::Arc;
 
-/// The facts about this node that only its driver knows.
+/// Node details that the host process supplies for DescribeConfigs and DescribeLogDirs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeDescription {
-    /// The keys of its configuration, without the values of secrets.
+    /// The node's configuration entries, with secret values omitted.
     pub configs: Vec<DescribedConfig>,
-    /// Its data directory.
+    /// The path of the node's data directory.
     pub log_dir: String,
 }
 
 /// The settings of a [`ClientService`](super::ClientService).
 #[doc(hidden)]
 pub struct ServiceOptions {
-    /// Which batches it takes.
+    /// The validation rules for produced batches.
     pub rules: BatchRules,
     /// What DescribeConfigs and DescribeLogDirs report about this node.
     pub node: NodeDescription,
-    /// How long an observer may lack committed records and still serve reads.
+    /// How long an observer may lag behind the committed log and still serve reads.
     pub observer_lag_max_ms: Option<u64>,
-    /// The list that DescribeQuorum reports.
+    /// The node's current problems, which DescribeQuorum reports.
     pub problems: Problems,
-    /// Knows the further client listeners of all nodes, and what this node reports to them. It
-    /// gets the users and rules of the log.
+    /// The node's access control, which receives the users and ACL rules from the log. It also
+    /// tracks the additional client listeners of all nodes.
     pub guard: Option<Arc<Guard>>,
 }
 
 impl ServiceOptions {
-    /// For a member without a node around it.
+    /// Creates options with the given batch rules and defaults for everything else.
     #[must_use]
     pub fn with_rules(rules: BatchRules) -> Self {
         Self {
@@ -53,16 +53,16 @@ impl ServiceOptions {
     }
 }
 
-/// The facts that all parts of the service read. No request changes them.
+/// Node-wide state that is shared, read-only, by all request handlers.
 pub(crate) struct Broker {
     pub(super) identity: Arc<Identity>,
     pub(super) directory: Directory,
     pub(crate) options: ServiceOptions,
-    /// If this node leads: its lease runs.
+    /// Whether this node's leader lease is valid. Only meaningful on the leader.
     pub(super) has_lease: bool,
-    /// This node is an observer that has lacked committed records for too long.
+    /// Whether this node is an observer that has lagged for too long to serve reads.
     lags: bool,
-    /// This node is about to leave.
+    /// Whether appends are rejected because the node is shutting down.
     pub(super) refuses_appends: bool,
     pub(super) access: AccessFeed,
 }
@@ -102,8 +102,8 @@ impl Broker {
         !self.refuses_appends && replica.raft().role() == Role::Leader
     }
 
-    /// Where the client of `origin` finds a node: at the listener with the name of its own. First
-    /// listeners also match if their names differ.
+    /// Returns the endpoint of node `id` on the listener with the same name as the one the client
+    /// used. The nodes' first listeners match each other even if their names differ.
     pub(super) fn endpoint_for(&self, origin: Origin, id: NodeId) -> Option<Endpoint> {
         let first = self.directory.get(id)?;
         let access = origin.slot.access();
@@ -112,7 +112,7 @@ impl Broker {
         same_name.or_else(|| access.further_listener.is_none().then(|| first.clone()))
     }
 
-    /// The id of the cluster as far as it is known.
+    /// Returns the cluster id, or an empty string if it is not known yet.
     pub(super) fn cluster_id(&self, replica: &Replica) -> String {
         let known = self.identity.known_cluster_id();
         known
@@ -123,14 +123,15 @@ impl Broker {
     pub(super) fn is_other_cluster(&self, cluster_id: Option<&str>) -> bool {
         cluster_id.is_some_and(|id| self.identity.is_other_cluster(id))
     }
-    /// Kafka's nodes stop at a control record that they do not know.
+    /// Returns whether consumer groups are available. They are disabled in a log shared with Kafka
+    /// nodes, which stop at unknown control records.
     pub(super) fn has_groups(&self, replica: &Replica) -> bool {
         let mut voters = replica.raft().voters().voters().iter();
         !self.options.rules.for_kraft && !voters.any(|voter| self.directory.is_kafka(voter.key.id))
     }
 
-    /// Whether a partition of a request is not the one log that is here. From version 13 on Fetch
-    /// and Produce name a topic by id only.
+    /// Returns an error code unless the topic and partition identify this log. From version 13,
+    /// Fetch and Produce identify topics by id only.
     pub(super) fn topic_fault(
         &self,
         origin: Origin,
@@ -148,18 +149,17 @@ impl Broker {
         None
     }
 
-    /// Where clients are sent, if they can be told.
+    /// Returns the node to advertise to clients as the leader, if one is known.
     pub(super) fn host(&self, leader: &LeaderInfo) -> Option<NodeId> {
         leader.leader_id.and_then(|id| self.directory.host_of(id))
     }
 
-    /// Whether this node is where clients read: it leads within its lease, or it follows a
-    /// leader that serves none.
-    /// Appends it takes only if it leads.
+    /// Returns whether this node serves client reads. That is the case for a leader with a valid
+    /// lease, and for a follower that stands in for a leader without a client listener.
     pub(super) fn serves_reads(&self, replica: &Replica) -> bool {
         let raft = replica.raft();
         match raft.role() {
-            // Who knows nothing to be committed has nothing to be wrong about: its readers wait.
+            // A leader without a high watermark cannot serve stale data, because its readers wait.
             Role::Leader => self.has_lease || raft.high_watermark().is_none(),
             Role::Follower => {
                 !self.lags && self.host(&raft.leader_info()) == Some(self.identity.node_id)

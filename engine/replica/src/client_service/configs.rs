@@ -1,5 +1,5 @@
-//! The configuration of the log and of this node, as Kafka's tools read it. Only the policy of the
-//! log can change while the quorum runs.
+//! Serves Kafka's configuration APIs for the log and this node. Only the log's cleanup policy and
+//! condition settings can be changed at runtime.
 
 use super::broker::Broker;
 use super::context::{Context, Requester};
@@ -23,21 +23,21 @@ use quorate_wire::incremental_alter_configs::{
 };
 use std::collections::BTreeSet;
 
-/// The operation that sets a value.
+/// The IncrementalAlterConfigs operation code that sets a value.
 const SET: i8 = 0;
 
-/// Where a value comes from, and of what type it is.
+/// Kafka's config source code for a value that was set on the topic.
 const SET_FOR_TOPIC: i8 = 1;
 const DEFAULT: i8 = 5;
 const STRING: i8 = 2;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
 
-/// The response to a request that changes the policy, without the result.
+/// A prepared response to a policy change, whose result is filled in later.
 #[derive(Debug)]
 pub(super) struct PolicyResponse {
     response: IncrementalAlterConfigsResponse,
-    /// The place of the topic in it.
+    /// The index of the log's topic among the response's resources.
     place: usize,
 }
 
@@ -54,10 +54,10 @@ impl PolicyResponse {
     }
 }
 
-/// Why a change of the policy is refused.
+/// The error code and message for a rejected configuration request.
 type Refused = (ErrorCode, String);
 
-/// The settings of the log with these changes.
+/// Validates `configs` and returns the log settings that would result from applying them.
 pub(super) fn with_changes(
     replica: &Replica,
     configs: &[AlteredConfig],
@@ -117,7 +117,8 @@ fn is_of_conditions(config: &AlteredConfig) -> bool {
     ConditionSettings::NAMES.contains(&config.name.trim())
 }
 
-/// Whether these changes need a record of the conditions. Their defaults switch no format.
+/// Returns whether the changes require a condition settings record. Setting the defaults on a log
+/// that never used conditions does not, which avoids a log version upgrade.
 pub(super) fn sets_conditions(replica: &Replica, configs: &[AlteredConfig]) -> bool {
     let is_new =
         with_changes(replica, configs).is_ok_and(|(_, new)| new != ConditionSettings::default());
@@ -143,7 +144,8 @@ pub(super) fn store_changes(
     }
 }
 
-/// Judges a request. A change of the policy has to wait, and the rest gets its response.
+/// Validates an IncrementalAlterConfigs request and returns the changes to append. If there are
+/// none, responds immediately and returns `None`.
 pub(super) fn policy_change(
     cx: &mut Context,
     requester: Requester,
@@ -175,7 +177,8 @@ pub(super) fn policy_change(
             return None;
         }
     };
-    // The newest policy may be uncommitted. A leader comes here only after its confirmation.
+    // The newest policy may be uncommitted. A leader handles an unchanged policy only after a
+    // majority has confirmed its leadership.
     let raft = cx.replica.raft();
     let is_current = raft.role() == Role::Leader
         && (raft.high_watermark().is_some() || !raft.has_voters_in_log());
@@ -195,13 +198,13 @@ impl Broker {
         resource_type == TOPIC_RESOURCE && name == self.identity.topic_name
     }
 
-    /// Whether a request changes how much of the log is kept.
+    /// Returns whether a request changes the log's cleanup or condition settings.
     pub(super) fn changes_policy(&self, request: &IncrementalAlterConfigsRequest) -> bool {
         let mut resources = request.resources.iter();
         resources.any(|one| self.is_log(one.resource_type, &one.resource_name) && is_policy(one))
     }
 
-    /// Whether a request sets the policy that this node has.
+    /// Returns whether a request sets the cleanup policy to its current value.
     pub(super) fn repeats_policy(
         &self,
         replica: &Replica,
@@ -215,7 +218,8 @@ impl Broker {
         })
     }
 
-    /// The policy with these changes, if it may be so.
+    /// Returns the cleanup policy with `configs` applied, or an error if this log does not allow
+    /// it.
     fn changed_policy(
         &self,
         replica: &Replica,
@@ -273,7 +277,7 @@ impl Broker {
             }
             result
         };
-        // Each resource once: a small request must not cause a huge response.
+        // Skip duplicates, so that a small request cannot cause a huge response.
         let mut seen = BTreeSet::new();
         let resources = request
             .resources
@@ -340,7 +344,7 @@ impl Broker {
     }
 }
 
-/// Kafka's keys of a topic that cannot change here.
+/// Returns the Kafka topic settings that are read-only in Quorate.
 fn fixed(replica: &Replica) -> [DescribedConfig; 6] {
     let majority = replica.raft().voters().len() / 2 + 1;
     let keys = [
@@ -395,7 +399,8 @@ fn described(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
     })
 }
 
-/// There are no other keys to set. To delete one that is not set is fine.
+/// Builds the result for a resource without dynamic settings: setting a key fails, and deleting one
+/// is a no-op.
 fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
     let mut configs = resource.configs.iter();
     let set = configs.find(|config| config.config_operation != DELETE);

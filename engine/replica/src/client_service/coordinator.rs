@@ -9,7 +9,7 @@ use quorate_wire::find_coordinator::{
     KEY_TYPE_TRANSACTION,
 };
 
-/// First version that asks for several keys at a time.
+/// The first FindCoordinator version that can look up several keys at once.
 const COORDINATORS_SINCE: i16 = 4;
 
 impl Broker {

@@ -1,6 +1,6 @@
-//! Responds to questions about the cluster: who is there, who leads, how far each replica is.
+//! Serves cluster metadata requests, such as ApiVersions, Metadata and DescribeQuorum.
 //!
-//! Every response is made from what this node knows; nothing here waits or changes anything.
+//! Every response is built from local state. Nothing here waits or has side effects.
 
 use super::broker::Broker;
 use super::context::Requester;
@@ -38,11 +38,12 @@ use quorate_wire::metadata::{
 use quorate_wire::{DESCRIBE_CLIENT_QUOTAS, KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
 use std::collections::BTreeSet;
 
-/// The client's addresses are those of another cluster or node (Kafka's REBOOTSTRAP_REQUIRED).
+/// Kafka's error code that tells a client to reconnect through its bootstrap servers.
 const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
 
 impl Broker {
-    /// 129 if the client looks for another cluster or node: it has old addresses (KIP-1242).
+    /// Builds the ApiVersions response. Reports `REBOOTSTRAP_REQUIRED` if the client expected a
+    /// different cluster or node (KIP-1242).
     pub(super) fn api_versions(
         &self,
         replica: &Replica,
@@ -82,7 +83,7 @@ impl Broker {
                 ..Default::default()
             };
         }
-        // Only a node says who it is, and only nodes need to know who responds.
+        // Only nodes introduce themselves, and only they need an introduction in return.
         let is_asked = kind == ListenerKind::Controller && !request.process.is_empty();
         if let Some(own) = replica.raft().introduction().filter(|_| is_asked) {
             let mut own = process_to_wire(own);
@@ -95,22 +96,23 @@ impl Broker {
         response
     }
 
-    /// The guard, if `origin` is another node that may know about it.
+    /// Returns the access control state if the request came from another node.
     fn guard_for(&self, origin: Origin) -> Option<&Guard> {
         self.options
             .guard
             .as_deref()
             .filter(|_| origin.slot.access().is_node)
     }
-    /// The nodes that clients and tools are sent to: not those that the leader does not hear. They
-    /// would wait for such a node in vain.
+    /// Returns the nodes to advertise to clients. Nodes that have lost contact with the leader are
+    /// omitted, because clients would time out on them.
     fn present_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
         let ids = self.directory.iter().map(|(id, _)| id);
         ids.filter(|id| self.is_present(now, replica, *id))
             .collect()
     }
 
-    /// The nodes that have the listener of `origin`, with their addresses there.
+    /// Pairs each node with its endpoint on the client's listener, skipping nodes without that
+    /// listener.
     fn located(
         &self,
         origin: Origin,
@@ -124,12 +126,13 @@ impl Broker {
     pub(super) fn is_present(&self, now: Now, replica: &Replica, id: NodeId) -> bool {
         match replica.raft().role() {
             Role::Leader => !replica.raft().is_silent(now.instant, id),
-            // The leader before may have missed the one of now.
+            // The previous leader may have reported the current leader as absent.
             _ => !self.directory.is_absent(id) || replica.raft().leader_id() == Some(id),
         }
     }
 
-    /// The same facts as in Metadata. They always fit on one page.
+    /// Builds the DescribeTopicPartitions response. It has the same content as Metadata and never
+    /// needs pagination.
     pub(super) fn describe_topic_partitions(
         &self,
         now: Now,
@@ -190,8 +193,8 @@ impl Broker {
         // After a start, the stored leader may be long gone.
         let raft = replica.raft();
         let has_met_leader = raft.role() == Role::Leader || raft.high_watermark().is_some();
-        // Python's clients would forget all other addresses. They ignore an empty list.
-        // librdkafka obeys one, and may then never connect again.
+        // Given a single broker, Python clients forget all other addresses, but they ignore an
+        // empty list. librdkafka accepts an empty list, and may then never connect again.
         let mut error_code = ErrorCode::NONE;
         if let [(only, _)] = nodes[..]
             && (!has_met_leader || self.host(&leader).is_none())
@@ -203,8 +206,8 @@ impl Broker {
                 error_code = REBOOTSTRAP_REQUIRED;
             }
         }
-        // librdkafka asks the same node for as long as that one lists itself. Each majority has
-        // one of the other voters, so the client loses nothing.
+        // librdkafka keeps asking the same node as long as that node lists itself. Omitting it is
+        // safe, because every majority includes one of the other voters.
         let own = self.identity.node_id;
         let is_listed = |voter: &NodeId| nodes.iter().any(|(id, _)| id == voter);
         if raft.is_cut_off()
@@ -313,7 +316,7 @@ impl Broker {
             let partitions = topic.partitions.iter().map(|partition| {
                 let index = partition.partition_index;
                 let is_log = is_ours && index == 0;
-                // Once: a small request must not make a response without bound.
+                // Describe the log only once, so that a small request cannot cause a huge response.
                 if is_log && !std::mem::replace(&mut described, true) {
                     return self.describe_partition(now, replica);
                 }
@@ -357,8 +360,10 @@ impl Broker {
         }
     }
 
-    /// On a client listener: the nodes' client endpoints. On a controller listener: the voters'
-    /// controller endpoints (KIP-919), or their client endpoints, which is how nodes learn them.
+    /// Builds the DescribeCluster response.
+    ///
+    /// A client listener reports client endpoints only. A controller listener reports either
+    /// controller endpoints (KIP-919) or client endpoints, which is how nodes learn each other's.
     pub(super) fn describe_cluster(
         &self,
         now: Now,
@@ -374,7 +379,7 @@ impl Broker {
         };
         let leader = replica.raft().leader_info();
         let (controller_id, brokers) = match (request.endpoint_type, lane) {
-            // Other nodes take these for the first listeners.
+            // Other nodes expect the endpoint of each node's first client listener.
             (ENDPOINT_TYPE_BROKER, Lane::Controllers) => {
                 let first = |id| Some((id, self.directory.get(id)?.clone()));
                 let nodes = self.present_nodes(now, replica).into_iter();
@@ -459,7 +464,7 @@ fn refused_topic(
     }
 }
 
-/// What a node says of the quorum that does not lead it.
+/// Builds the DescribeQuorum result of a node that is not the leader.
 fn not_leader(replica: &Replica) -> DescribeQuorumPartitionResponse {
     let leader = replica.raft().leader_info();
     DescribeQuorumPartitionResponse {
@@ -472,7 +477,7 @@ fn not_leader(replica: &Replica) -> DescribeQuorumPartitionResponse {
 }
 
 impl Broker {
-    /// What this node knows of the quorum.
+    /// Builds the DescribeQuorum result for the log's partition.
     fn describe_partition(&self, now: Now, replica: &Replica) -> DescribeQuorumPartitionResponse {
         let Some(quorum) = replica.raft().describe(now.instant) else {
             return not_leader(replica);

@@ -1,6 +1,8 @@
-//! Tells consumers where an epoch ended, so that each can tell after a change of leaders whether
-//! what it read last is still in the log (KIP-320). Here it always is: only committed records are
-//! shown. Some clients read on only when they have heard so.
+//! Serves OffsetForLeaderEpoch, which consumers use to detect log truncation after a leader change
+//! (KIP-320).
+//!
+//! Consumers only see committed records, so what they read is never truncated. Some clients still
+//! need this confirmation before they resume.
 
 use super::broker::Broker;
 use super::reads::epoch_fault;
@@ -49,15 +51,15 @@ fn end_of_epoch(
     } else if let Some(fault) = epoch_fault(replica, asked.current_leader_epoch) {
         Err(fault)
     } else if raft.role() == Role::Follower && asked.leader_epoch >= raft.last_epoch() {
-        // Clients read here while somebody leads who serves none, and may have read further
-        // elsewhere.
+        // This follower stands in for a leader that serves no clients. The client may have read
+        // further on another node.
         end_beyond(raft.last_epoch(), asked.leader_epoch)
     } else if raft.last_epoch() < raft.epoch() && has_not_heard(replica) {
-        // Its log may still part from the leader's.
+        // The local log may still diverge from the leader's.
         Err(ErrorCode::OFFSET_NOT_AVAILABLE)
     } else if let Some(high_watermark) = raft.high_watermark() {
-        // What a follower knows to be committed may be old; an epoch that has ended is not cut any
-        // more below what somebody may have read.
+        // A follower's high watermark may be stale. Using the log end is safe, because a finished
+        // epoch is never truncated below what a consumer may have read.
         let end = match raft.role() {
             Role::Follower => raft.log_end_offset(),
             _ => high_watermark,
@@ -81,14 +83,15 @@ fn end_of_epoch(
     result
 }
 
-/// Whether this replica follows a leader that has not told it yet what is committed.
+/// Returns whether this replica is a follower that has not yet received its leader's high
+/// watermark.
 fn has_not_heard(replica: &Replica) -> bool {
     let following = replica.raft().following();
     following.is_some_and(|following| following.leader_high_watermark.is_none())
 }
 
-/// What a follower whose log ends in `last` knows of the end of a later epoch, or of that one: that
-/// what was committed is still there.
+/// Returns a follower's answer for an epoch whose end it has not seen. Its last epoch is reported
+/// as unbounded, because committed records are never lost. A later epoch gets a retriable error.
 fn end_beyond(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, ErrorCode> {
     if asked > last {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
@@ -96,8 +99,8 @@ fn end_beyond(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, Error
     Ok(Some(OffsetAndEpoch::new(Offset(i64::MAX), last)))
 }
 
-/// The largest epoch not above `epoch` and where its committed records end; `None` for an epoch
-/// that the log has not reached (as Kafka's `LeaderEpochFileCache.endOffsetFor` has it).
+/// Returns the largest epoch not above `epoch`, with its end offset capped at `committed`. Like
+/// Kafka's `LeaderEpochFileCache.endOffsetFor`, returns `None` for an epoch beyond the log.
 fn committed_end(replica: &Replica, epoch: Epoch, committed: Offset) -> Option<OffsetAndEpoch> {
     let raft = replica.raft();
     let is_known = epoch >= Epoch(0) && epoch <= raft.last_epoch();

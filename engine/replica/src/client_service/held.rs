@@ -1,8 +1,9 @@
-//! Appends that come while the leader hands over: they wait, and then they are served or sent on.
+//! Holds Produce requests during a leadership transfer.
 //!
-//! A hand-over takes some milliseconds. To refuse appends at once would send clients looking for a
-//! leader that is not there yet, and most of them pause before they look again. Whoever waits is
-//! told who leads, in the order in which it asked, or is served if this leader stays.
+//! A transfer takes a few milliseconds. Rejecting appends immediately would send clients looking
+//! for a leader that does not exist yet, and most of them back off before they try again. So the
+//! requests wait until the outcome is known. They are then redirected to the new leader in arrival
+//! order, or served if this node remains the leader.
 
 use super::context::Requester;
 use crate::replica::Replica;
@@ -10,15 +11,16 @@ use quorate_raft::{Instant, Role};
 use quorate_wire::produce::ProduceRequest;
 use std::collections::VecDeque;
 
-/// How long an append waits for a leader at most. Nobody stands that long unless elections fail.
+/// Maximum time that an append waits for a new leader. It is reached only if elections fail.
 const HOLD_MAX_MS: u64 = 1_000;
 
-/// The appends that wait. Bounded as all that gets no response: by the connections' budget.
+/// Appends held during a leadership transfer. The connections' request budget bounds their size.
 #[derive(Default)]
 pub(super) struct Held {
-    /// Until when at most; `None` unless a hand-over is under way, or over without a new leader.
+    /// When to stop holding appends. Set from the start of a transfer until a leader is known.
     until: Option<Instant>,
-    /// Unchecked: what was checked before a hand-over may be another node's to check.
+    /// The held requests. Validation results are not kept, because another node may end up serving
+    /// them.
     requests: VecDeque<(Requester, ProduceRequest)>,
 }
 
@@ -39,12 +41,14 @@ impl Held {
         self.requests.push_back((requester, request));
     }
 
-    /// Whether an append has to wait: for a leader, or for those that came before it.
+    /// Returns whether a new append must be held, either for a new leader or behind earlier
+    /// appends.
     pub(super) fn must_wait(&mut self, now: Instant, replica: &Replica) -> bool {
         !self.requests.is_empty() || self.is_open(now, replica)
     }
 
-    /// The appends that need not wait any more. `is_leaving`: this node will not lead again.
+    /// Takes the held appends once they need not wait any longer. If `is_leaving`, the node is
+    /// shutting down and releases them at once.
     pub(super) fn release(
         &mut self,
         now: Instant,
@@ -55,10 +59,11 @@ impl Held {
         (!waits && !self.requests.is_empty()).then(|| std::mem::take(&mut self.requests))
     }
 
-    /// Whether it is open who leads next, because this node hands over.
+    /// Returns whether a leadership transfer from this node is still undecided and has not timed
+    /// out.
     fn is_open(&mut self, now: Instant, replica: &Replica) -> bool {
         let raft = replica.raft();
-        // It may resign in the very moment in which it begins to hand over.
+        // The leader may resign in the same step in which it starts the transfer.
         if raft.is_handing_over() || raft.role() == Role::Resigned {
             let until = now.plus_ms(HOLD_MAX_MS);
             return now < *self.until.get_or_insert(until);

@@ -1,27 +1,24 @@
-//! Hands out producer ids, which no two producers may share: not from two nodes, not before and
-//! after a restart.
+//! Issues producer ids, which must be unique across nodes and restarts.
 //!
-//! So that no node has to ask another, an id is 63 random bits, from a generator that the kernel
-//! seeds at each start. With a million ids in use, a new one is another's with a chance of one in
-//! nine million millions.
+//! To avoid coordination, an id is 63 random bits from a generator that is seeded by the kernel at
+//! startup. With a million ids in use, a new id collides with a probability of about 10^-13.
 
 use crate::replica::Replica;
 use quorate_raft::ErrorCode;
 use quorate_wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
-/// A source of producer ids: splitmix64 (Steele, Lea, Flood 2014), which comes around only after
-/// 2^64 numbers.
+/// A producer id generator based on splitmix64 (Steele, Lea, Flood 2014), with a period of 2^64.
 #[derive(Clone, Debug)]
 pub struct ProducerIds(u64);
 
 impl ProducerIds {
-    /// A source that depends on `seed` alone.
+    /// Creates a deterministic generator from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next id; never negative.
+    /// Returns the next id, which is never negative.
     fn next(&mut self) -> i64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut word = self.0;
@@ -31,15 +28,16 @@ impl ProducerIds {
         (word >> 1).cast_signed()
     }
 
-    /// Whatever id and epoch the producer has had, it gets a new one, as in Kafka
-    /// (`TransactionCoordinator.handleInitProducerId` without a transactional id).
+    /// Handles InitProducerId by issuing a new id, regardless of the producer's previous id and
+    /// epoch. Kafka does the same without a transactional id
+    /// (`TransactionCoordinator.handleInitProducerId`).
     pub(super) fn hand_out(
         &mut self,
         replica: &Replica,
         request: &InitProducerIdRequest,
     ) -> InitProducerIdResponse {
-        // There are no transactions. Of the errors that say no, this is the one that clients
-        // take for final and tell their user, instead of asking again.
+        // Transactions are not supported. Clients report this error to the user instead of
+        // retrying.
         if request.transactional_id.is_some() {
             return InitProducerIdResponse {
                 error_code: ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,

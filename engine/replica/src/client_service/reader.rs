@@ -1,4 +1,4 @@
-//! One Fetch of a consumer: decides whether the records that were read are enough for its response.
+//! The state of one consumer Fetch, and the logic that decides when it has enough records.
 
 use super::context::Requester;
 use crate::replica::{Replica, end_of_batches};
@@ -9,34 +9,34 @@ use quorate_format::Conditions;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::fetch::{FetchPartitionResponse, FetchRequest, FetchResponse, KeyFilter};
 
-/// A Fetch with too little to read yet, or whose records are being read from the disk.
+/// A consumer Fetch in progress, which may be waiting for new records or for a disk read.
 pub(super) struct Reader {
     pub requester: Requester,
     pub response: FetchResponse,
-    /// The positions of the topic and the partition in the response.
+    /// The topic and partition indexes at which the records go into the response.
     pub at: (usize, usize),
-    /// The offset in the request, or the one that its filter has reached.
+    /// The requested offset, advanced past any records that the key filter has already scanned.
     pub asked: Offset,
-    /// The start of the response. Only hidden control batches are between `asked` and here.
+    /// The offset at which the response starts, after skipping hidden control batches.
     pub start: Offset,
-    /// The start of the next read. The records from `start` to here were counted and dropped, so
-    /// that a waiting Fetch holds no memory.
+    /// The offset of the next read. Earlier records were counted toward `fetch.min.bytes` and then
+    /// dropped, so that a waiting Fetch holds no record data.
     pub next: Offset,
-    /// The part of `fetch.min.bytes` that is still missing.
+    /// The number of bytes still needed to reach `fetch.min.bytes`.
     pub lacking: usize,
     pub bytes_max: usize,
-    /// The consumer needs all tombstones from here on; negative if it does not say.
+    /// The offset from which the consumer needs every tombstone, or negative if unspecified.
     pub tombstones_from: Offset,
-    /// Only a filter with a prefix is here.
+    /// The request's key filter. If present, it always has a prefix.
     pub filter: Option<Box<KeyFilter>>,
     pub hides_control: bool,
-    /// Another node repairs its log, and needs the batches as they stand in the segments.
+    /// Whether the Fetch comes from a node that is repairing its log and needs unmodified batches.
     pub is_repair: bool,
     pub deadline: Instant,
 }
 
-/// Whether the client may be the `Reader` of segmentio/kafka-go, which shows control records as
-/// messages. Empty batches are no way out: it starts again at offset 1 after one.
+/// Returns whether the client may be segmentio/kafka-go's `Reader`, which delivers control records
+/// as messages. Empty batches are no substitute, because they make it restart at offset 1.
 pub(super) fn shows_control_records(requester: Requester, request: &FetchRequest) -> bool {
     requester.lane != Lane::Controllers
         && requester.origin.version == 10
@@ -56,7 +56,8 @@ impl Reader {
                 || replica.lacks_conditions(Conditions::On).is_some())
     }
 
-    /// The end of the log for this reader. Repairs, on controller listeners, need all records.
+    /// Returns the offset up to which this reader may read. Readers on a controller listener also
+    /// see trailing control records, which repairs need.
     pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
         let committed = replica.raft().high_watermark()?;
         match self.requester.lane == Lane::Controllers || self.asked >= committed {
@@ -65,7 +66,8 @@ impl Reader {
         }
     }
 
-    /// All that decides the next read, if the reader takes any records as they are.
+    /// Returns the offset and size limit of a Fetch that needs no special handling. Readers with
+    /// equal values can share one read.
     pub(super) fn plain_read(&self) -> Option<(Offset, usize)> {
         let is_plain = self.requester.lane != Lane::Controllers
             && !self.hides_control
@@ -76,8 +78,7 @@ impl Reader {
         is_plain.then_some((self.asked, self.bytes_max))
     }
 
-    /// The filter has passed all records before `end`. The reader goes on like a new Fetch from
-    /// there.
+    /// Moves the reader to `end` after its key filter has scanned all earlier records.
     pub(super) fn advance(&mut self, end: Offset) {
         (self.asked, self.start, self.next) = (end, end, end);
         self.partition_mut().next_offset = end;
@@ -96,7 +97,8 @@ impl Reader {
         std::mem::replace(&mut self.next, self.start) != self.start
     }
 
-    /// Takes the batches from `next` on. Returns those for the response; `None`: read again.
+    /// Processes the batches read at `next`. Returns the batches to respond with, or `None` if the
+    /// caller must read again.
     pub(super) fn take(
         &mut self,
         replica: &Replica,

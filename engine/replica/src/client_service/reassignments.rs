@@ -1,4 +1,4 @@
-//! What Kafka's reassignment tool asks besides: which reassignment runs.
+//! Serves ListPartitionReassignments, which reports the voter reassignment in progress.
 
 use super::broker::Broker;
 use crate::now::Now;
@@ -10,7 +10,7 @@ use quorate_wire::list_partition_reassignments::{
     MovingTopic,
 };
 
-/// The code by which programs are told what a target waits for.
+/// Returns the error code that describes why a reassignment target is not ready to be a voter.
 pub(super) fn code_of(target: &TargetDescription) -> ErrorCode {
     match target.obstacle {
         None => ErrorCode::NONE,
@@ -45,7 +45,7 @@ impl Broker {
         }
     }
 
-    /// The voters in the order in which they are shown.
+    /// Returns the voter ids in the order in which they are reported to clients.
     pub(super) fn shown_voters(replica: &Replica) -> Vec<NodeId> {
         match replica.raft().voters_record() {
             Some(record) => record.order.clone(),

@@ -1,4 +1,4 @@
-//! Responses to requests that change the quorum, done or refused.
+//! Builds success and error responses for quorum reconfiguration requests.
 
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_wire::add_raft_voter::AddRaftVoterResponse;
@@ -9,7 +9,7 @@ use quorate_wire::remove_raft_voter::RemoveRaftVoterResponse;
 use quorate_wire::update_features::{FeatureUpdateResult, UpdateFeaturesResponse};
 use quorate_wire::{ApiResponse, TargetError};
 
-/// Why nothing has changed.
+/// The error reported for a failed reconfiguration request.
 #[derive(Debug)]
 pub(super) struct Refusal {
     pub(super) error: ErrorCode,
@@ -80,13 +80,14 @@ pub(super) fn features_response(features: &[&str], outcome: Result<(), Refusal>)
     .into()
 }
 
-/// Names the partition in any case: Kafka's tool counts them.
+/// Builds an AlterPartitionReassignments response. It always lists the partition, because Kafka's
+/// tool counts the entries.
 pub(super) fn reassignment_response(topic: &str, outcome: Result<(), Refusal>) -> ApiResponse {
     let mut partition = ReassignedPartitionResponse::default();
     let mut response = AlterPartitionReassignmentsResponse::default();
     if let Err(refusal) = outcome {
         if refusal.error == ErrorCode::NOT_CONTROLLER {
-            // The client looks for the leader after this one only.
+            // Only a top-level error makes the client look for the leader.
             response.error_code = refusal.error;
             response.error_message = Some(refusal.message.clone());
         }

@@ -1,4 +1,4 @@
-//! Refuses Kafka's administration of topics, and names the command that does the job here.
+//! Rejects unsupported Kafka admin requests, with a message that names the Quorate alternative.
 
 use super::broker::Broker;
 use super::context::Requester;
@@ -18,7 +18,7 @@ impl Broker {
                 "Quorate changes single keys only. Use kafka-configs.sh or IncrementalAlterConfigs"
             }
             ApiRequest::ElectLeaders(request) => {
-                // Only a partition has a field for the text.
+                // Only a partition result has a field for the error message.
                 let all = vec![ElectionTopic {
                     topic: own.clone(),
                     partitions: vec![0],
@@ -32,7 +32,7 @@ impl Broker {
             _ => &format!("a quorum has one topic with one partition. Use the topic {own}"),
         };
         let mut response = requester.refusal(&request, ErrorCode::POLICY_VIOLATION, text);
-        // Programs create their topic at each start, and expect this error.
+        // Many applications create their topic at every start, and expect this error.
         if let ApiResponse::CreateTopics(created) = &mut response {
             for topic in created.topics.iter_mut().filter(|topic| topic.name == *own) {
                 topic.error_code = ErrorCode::TOPIC_ALREADY_EXISTS;

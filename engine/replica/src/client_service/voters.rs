@@ -1,6 +1,7 @@
-//! What a replica tells its leader of itself (UpdateRaftVoter): where it is reached as a voter, and
-//! that it follows changes of the voters. Kafka's voters tell it again and again until they get a
-//! response. Quorate's nodes say the same when they introduce themselves.
+//! Serves UpdateRaftVoter, with which a voter reports its endpoints and `kraft.version` support.
+//!
+//! Kafka's voters repeat the request until they get a response. Quorate nodes send the same
+//! information when they introduce themselves.
 
 use super::broker::Broker;
 use super::reads::epoch_fault;
@@ -48,7 +49,7 @@ impl Broker {
         }
     }
 
-    /// The order of the checks is Kafka's (`KafkaRaftClient.handleUpdateVoterRequest`).
+    /// Validates the request, in the same order as `KafkaRaftClient.handleUpdateVoterRequest`.
     fn voter_fault(
         &self,
         replica: &Replica,

@@ -1,25 +1,25 @@
-//! Mistakes in the decisions of `cleanup.rs`, so that the simulator can show that it finds them.
+//! Deliberate bugs in `cleanup.rs`, used to show that the simulator detects them.
 //!
-//! They work only with the feature `mutants`, which no package but the simulator asks for.
+//! They take effect only with the `mutants` feature, which only the simulator enables.
 
-/// A mistake.
+/// A deliberate bug in retention or compaction, for mutation testing.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CleanupMutant {
-    /// Each node removes tombstones by the age of its own snapshots.
+    /// Each node expires tombstones by the age of its own snapshots, ignoring the other voters.
     DeletionsExpireAlone,
-    /// A node that catches up compacts by the policy that it has reached.
+    /// A lagging node compacts under a policy that has since been replaced.
     ReplacedPolicyUsed,
-    /// A follower removes old records by its own policy and clock.
+    /// A follower deletes old records based on its own policy and clock.
     FollowerExpires,
-    /// A leader trusts its own clock.
+    /// The leader trusts its wall clock without comparing it with the other voters'.
     ClockUnchecked,
 }
 
 #[cfg(feature = "mutants")]
 impl super::Replica {
-    /// Makes this mistake from now on.
+    /// Enables a deliberate cleanup bug for mutation testing.
     #[doc(hidden)]
     pub fn make_cleanup_mistake(&mut self, mutant: CleanupMutant) {
         self.cleaner.mutant = Some(mutant);

@@ -1,5 +1,5 @@
-//! Committed records for consumers: from memory, from the log, or from the snapshot that has the
-//! beginning of a compacted log.
+//! Reads committed records for consumers from the in-memory tail, the segments or the compacted
+//! snapshot.
 
 use super::{PendingRead, ReadId, Replica};
 use crate::work::{Emitted, Work};
@@ -7,27 +7,27 @@ use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{ReadError, SnapshotInfo, SnapshotRead};
 
-/// What a consumer's read gives.
+/// The result of trying to read committed records.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CommittedRead {
-    /// Whole committed batches.
+    /// Complete committed batches, available immediately.
     Records(Vec<Bytes>),
-    /// Nothing there yet: wait for the next commit.
+    /// No committed records exist at this offset yet.
     AtEnd,
-    /// On its way from the disk: an `ConsumerRead` with this id follows.
+    /// A disk read has started. Its result is delivered later under this id.
     Pending(ReadId),
-    /// Not now: enough reads of the disk are under way, or the log is being cut. Ask again.
+    /// Too many disk reads are in flight, or the log is being truncated. Retry later.
     Busy,
     /// The offset is not in the log.
     OutOfRange,
-    /// The high watermark of this epoch is not known yet.
+    /// The high watermark is not known yet, or the range must be compacted before it is served.
     NotAvailable,
-    /// This replica does not lead.
+    /// This replica is neither the leader nor following one.
     NotLeader,
 }
 
 impl Replica {
-    /// The start of the log for consumers.
+    /// Returns the earliest offset that consumers can read, including records in the snapshot.
     #[must_use]
     pub fn earliest_offset(&self) -> Offset {
         let start = self.raft.log_start_offset();
@@ -36,16 +36,16 @@ impl Replica {
         readable.unwrap_or(start)
     }
 
-    /// Consumers read the records before this offset from the snapshot, and later ones from the
-    /// segments. The last batch comes from a segment: it leads them to the end of the log.
+    /// Returns the offset at which consumer reads switch from the snapshot to the segments. The
+    /// last batch comes from a segment, so that consumers reach the end offset.
     pub(crate) fn segments_served_from(&self) -> Offset {
         let last = Offset(self.visible_end().unwrap_or_default().0 - 1);
         let start = self.raft.log_start_offset();
         self.compacted_end().min(last).max(start)
     }
 
-    /// Records for a consumer, from the first batch that holds `from` or comes later. They end
-    /// before `end`, which is the high watermark at most.
+    /// Reads batches for a consumer, starting with the one that contains or follows `from` and
+    /// stopping at `end`. `end` must not exceed the high watermark.
     pub(crate) fn read_below(
         &mut self,
         from: Offset,
@@ -67,7 +67,8 @@ impl Replica {
         let Some(high_watermark) = end else {
             return CommittedRead::NotAvailable;
         };
-        // Who has committed nothing may have been replaced, and its log be the shorter one.
+        // This check must follow the one above: a leader without a high watermark may have been
+        // replaced by one with a longer log.
         if leads && from > self.raft.log_end_offset() {
             return CommittedRead::OutOfRange;
         }
@@ -103,12 +104,13 @@ impl Replica {
         }
     }
 
-    /// Whether a consumer gets the record at `offset` without a read of the disk.
+    /// Returns whether a consumer can get the record at `offset` without a disk read.
     pub(crate) fn serves_from_memory(&self, offset: Offset) -> bool {
         offset >= self.segments_served_from() && self.tail.read(offset, 0, offset).is_some()
     }
 
-    /// The batch that has the committed record at `offset`, unless a later record replaces that.
+    /// Reads the batch that contains the committed record at `offset`. The record may be missing if
+    /// it was overwritten and compacted away.
     pub(crate) fn read_batch_at(&mut self, offset: Offset) -> CommittedRead {
         match self.tail.read(offset, 1, self.raft.log_end_offset()) {
             Some(batch) => CommittedRead::Records(batch),
@@ -116,7 +118,7 @@ impl Replica {
         }
     }
 
-    /// Reads what the snapshot has of the records from `from` to the segments.
+    /// Starts reading the snapshot's records from `from` up to where the segments take over.
     fn read_snapshot(&mut self, id: ReadId, from: Offset, bytes_max: usize) {
         let snapshot = self.snapshots.newest().expect("it has what is asked for");
         let below = self.segments_served_from();
@@ -126,7 +128,7 @@ impl Replica {
         self.emit(Work::ReadSnapshot(id, read));
     }
 
-    /// A read of the snapshot is done. If the snapshot has nothing more, the log goes on.
+    /// Completes a consumer's snapshot read. If it found no records, continues with the segments.
     pub(super) fn on_compacted_read(
         &mut self,
         id: ReadId,
@@ -135,12 +137,12 @@ impl Replica {
         result: Result<Bytes, ReadError>,
     ) {
         let records = match result {
-            // Retention has overtaken the reader. It hears of that when it asks again.
+            // Retention has overtaken the reader, whose retry will get the precise error.
             Ok(records) if records.is_empty() && below < self.earliest_offset() => {
                 Err(ErrorCode::KAFKA_STORAGE_ERROR)
             }
             Ok(records) if !records.is_empty() => Ok(records),
-            // The log begins later by now.
+            // A newer snapshot covers more of the log by now.
             Ok(_) if below < self.segments_served_from() => {
                 return self.read_snapshot(id, below, bytes_max);
             }

@@ -1,8 +1,9 @@
-//! All that a replica derives from its log: producers, consumer groups, voters, policy and keys.
+//! The state that a replica derives from its log: producers, consumer groups, voters, cleanup
+//! policy and keys.
 //!
-//! Each change of the log passes through here, on leaders, followers and observers alike. A part
-//! that snapshots must keep belongs into [`DerivedState`]. Voters and policy count from their
-//! append on, so they follow a truncation at once.
+//! Every append, truncation and log replacement passes through here, on leaders, followers and
+//! observers alike. State that snapshots must preserve belongs in [`DerivedState`]. Voters and the
+//! policy take effect when they are appended, so a truncation reverts them immediately.
 
 mod control_runs;
 mod key_index;
@@ -31,7 +32,8 @@ pub(crate) struct Derived {
 }
 
 impl Derived {
-    /// For a log that has `state` at its `end`. A copy is made every `copy_interval` bytes.
+    /// Initializes from `state`, the derived state at log offset `end`. An in-memory checkpoint is
+    /// taken about every `copy_interval` bytes.
     pub(super) fn new(now: Now, state: DerivedState, end: Offset, copy_interval: usize) -> Self {
         Self {
             replay: Replay::new(now, state, end, copy_interval),
@@ -41,7 +43,7 @@ impl Derived {
         }
     }
 
-    /// The log has this record of the voters.
+    /// Applies a voter set record, including any cleanup policy that it carries.
     pub(crate) fn note_set(&mut self, set: &LoggedSet) {
         self.policies.note(set);
         self.voters.note(set);
@@ -63,7 +65,7 @@ impl Derived {
         self.replay.on_truncate(log_start, end);
     }
 
-    /// A snapshot that ends at `end` has replaced the log.
+    /// Resets the derived state after a snapshot ending at `end` has replaced the log.
     pub(super) fn on_replace(
         &mut self,
         now: Now,

@@ -1,64 +1,66 @@
-//! The health of a replica. Probes, statuses and errors of each kind of node go by it.
+//! Evaluates a replica's health, which probes, status reports and error messages are based on.
 
 use super::{RepairState, Replica};
 use quorate_raft::{Instant, Offset, Role};
 use std::fmt;
 
-/// A follower is caught up if it had all that its leader had committed this long ago at most.
+/// Maximum lag behind the leader's high watermark at which a follower counts as caught up.
 #[doc(hidden)]
 pub const CAUGHT_UP_WITHIN_MS: u64 = 10_000;
 
-/// A disk that makes no progress for longer than this stands still.
+/// Time without flush progress after which the disk counts as stalled.
 #[doc(hidden)]
 pub const DISK_STALLED_MS: u64 = 2_000;
 
-/// How well a node and its quorum work.
+/// The health of a node and its quorum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// The worst that is wrong with this node.
+    /// The node's most severe fault, if any.
     pub fault: Option<Fault>,
-    /// The node leads a majority, or keeps up with a leader. Its state has caught up since the
-    /// start, and is less than 10 s behind.
+    /// Whether the node is up to date: it leads a majority or keeps up with a leader, and its state
+    /// has caught up since startup and lags by less than 10 s.
     pub is_current: bool,
-    /// Its disk has no room for new records. Another leader may still take its writes.
+    /// Whether the node's disk is full. Its writes may still succeed if another node is the leader.
     pub is_disk_full: bool,
-    /// Voters that run with a new data directory, so that their votes do not count. The quorum
-    /// tolerates so many failures fewer. The leader knows all of them, and each knows of itself.
+    /// The number of voters whose votes do not count because they run with a new data directory.
+    ///
+    /// Each one reduces the number of failures that the quorum tolerates. The leader counts all of
+    /// them, while other nodes know only about themselves.
     pub uncounted_voters: usize,
-    /// The voters have written different snapshots of their states, and that alarm has not ended.
-    /// It is no fault, because this node may be the right one.
+    /// Whether the alarm for diverged state machines is active, because voters produced different
+    /// snapshots. This is not a [`Fault`], since this node's state may be the correct one.
     pub states_differ: bool,
 }
 
-/// Why a node is not healthy. Its text says what to do.
+/// The reason why a node is unhealthy. Its `Display` text suggests a remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The disk has no room for new records.
+    /// The disk has no free space for new records.
     DiskFull,
-    /// No write of the log has completed for seconds.
+    /// No log write has completed for several seconds.
     DiskStalled,
-    /// The node reaches no leader.
+    /// The node cannot reach a leader.
     NoLeader,
-    /// The node leads, but no majority follows it.
+    /// The node is the leader but cannot reach a majority.
     NoMajority,
-    /// Records are damaged, and no other voter that responds has them.
+    /// Records are damaged, and no reachable voter has a copy.
     Damaged,
-    /// The node or its state lacks committed records, since the start or for seconds.
+    /// The node or its state machine has not caught up since startup, or lags by several seconds.
     Behind,
-    /// The node cannot make a snapshot, so its log only grows.
+    /// The node cannot create snapshots, so its log keeps growing.
     SnapshotsFail,
-    /// The node leads, but takes no writes: the disks of too many other voters are full.
+    /// The node is the leader but rejects writes, because too many other voters have full disks.
     MajorityFull,
-    /// A method of the embedded state, or a read of it, has not returned for seconds.
+    /// A state machine method or read callback has been blocked for several seconds.
     StateStalled,
     /// The embedded node has stopped. Its calls return the reason.
     Stopped,
 }
 
 impl Health {
-    /// The state of the node is out of date, for this reason.
+    /// Marks the node as not up to date, and sets `fault` unless another fault is already set.
     #[doc(hidden)]
     pub fn note_outdated_state(&mut self, fault: Fault) {
         self.fault.get_or_insert(fault);
@@ -67,7 +69,7 @@ impl Health {
 }
 
 impl Fault {
-    /// Whether the disk takes no new records.
+    /// Returns whether this fault is a full or stalled local disk.
     #[doc(hidden)]
     #[must_use]
     pub fn is_of_disk(self) -> bool {
@@ -94,21 +96,21 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Notes when a replica last kept up with its leader, and its disk with its log.
+/// Tracks replication lag and flush progress over time, for health checks.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Vitals {
-    /// It has all that its leader had committed at this time.
+    /// The latest time at which the replica is known to have been caught up with its leader.
     pub caught_up_at: Option<Instant>,
-    /// Since when records wait for the disk, which has flushed none.
+    /// Since when unflushed records have been waiting without any flush progress.
     pub unflushed_since: Option<Instant>,
     flushed: Offset,
-    /// A high watermark of the leader that the log lacks, and when it was heard.
+    /// A leader high watermark that the local log has not reached yet, and when it was received.
     awaited: Option<(Offset, Instant)>,
 }
 
 impl Vitals {
-    /// Call it in each turn.
+    /// Samples the replica's progress. Call this in every loop iteration.
     #[inline]
     pub fn watch(&mut self, now: Instant, replica: &Replica) {
         let raft = replica.raft();
@@ -126,7 +128,8 @@ impl Vitals {
         self.flushed = flushed;
     }
 
-    /// Under full load, a follower can keep a short distance for good without ever closing it.
+    /// Updates `caught_up_at`. Reaching an earlier high watermark also counts, because under full
+    /// load a follower may never reach the latest one.
     fn follow(&mut self, now: Instant, end: Offset, committed: Option<Offset>) {
         if let Some((_, at)) = self.awaited.take_if(|(awaited, _)| *awaited <= end) {
             self.caught_up_at = Some(at);
@@ -138,7 +141,7 @@ impl Vitals {
         }
     }
 
-    /// The health of the replica that it watches.
+    /// Evaluates the health of `replica`.
     #[must_use]
     pub fn health(&self, now: Instant, replica: &Replica) -> Health {
         let raft = replica.raft();
@@ -184,7 +187,7 @@ impl Vitals {
 mod tests {
     use super::*;
 
-    /// The age of its last catch-up, after a minute at a distance of `lag_ms`.
+    /// Simulates a minute at a constant `lag_ms`, and returns the resulting age of `caught_up_at`.
     fn age_ms(lag_ms: i64) -> Option<u64> {
         let mut vitals = Vitals::default();
         for ms in (0..=60_000).step_by(100) {

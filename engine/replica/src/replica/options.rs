@@ -1,4 +1,4 @@
-//! What a replica starts with.
+//! The settings and recovered log from which a replica is created.
 
 use crate::work::snapshot_tasks::WholeSnapshot;
 use quorate_format::ConditionSettings;
@@ -9,21 +9,22 @@ use quorate_storage::{DerivedState, LoggedSet, ProducerLimits, SegmentIndex};
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct ReplicaOptions {
-    /// The newest part of the log that stays in memory.
+    /// Size limit for the in-memory cache of the most recent batches.
     pub tail_bytes_max: usize,
     /// The name of the listener at which voters reach each other.
     pub listener: String,
-    /// The id that the cluster gets if the log names none.
+    /// The cluster id to use if the log does not contain one.
     pub cluster_id: Option<String>,
-    /// What is remembered of producers.
+    /// Limits on the state kept for idempotent producers.
     pub producer_limits: ProducerLimits,
-    /// The log between two snapshots, at least.
+    /// Minimum log growth between regular snapshots, in bytes.
     pub snapshot_interval_bytes: u64,
-    /// The size of the log at which clients' appends are refused.
+    /// The log size at which client appends are rejected.
     pub log_bytes_max: Option<u64>,
-    /// The rate for lagging replicas while clients append.
+    /// The base rate limit for lagging replicas while clients are appending.
     pub catch_up_bytes_per_s: u64,
-    /// The first leader of a log stores these with its voters. All voters must read them.
+    /// The condition settings that the first leader writes to a new log. All voters must support
+    /// them.
     pub first_conditions: Option<ConditionSettings>,
 }
 
@@ -43,23 +44,23 @@ impl Default for ReplicaOptions {
     }
 }
 
-/// What recovery has found on the disk.
+/// The log state that recovery found on disk.
 #[doc(hidden)]
 pub struct StoredLog {
-    /// The segments.
+    /// The index of the log's segments.
     pub index: SegmentIndex,
-    /// The producers at the end of the log.
+    /// The derived state, including producers, at the end of the log.
     pub producers: DerivedState,
-    /// The same at an earlier offset, for a truncation.
+    /// A checkpoint of the derived state at an earlier offset, to replay from after a truncation.
     pub earlier_producers: Option<(Offset, DerivedState)>,
-    /// The records that name the voters, ascending.
+    /// The voter set records, in offset order.
     pub voters: Vec<LoggedSet>,
     /// The newest snapshot.
     pub snapshot: Option<WholeSnapshot>,
 }
 
 impl StoredLog {
-    /// A log with fixed voters and without a snapshot.
+    /// Describes a log with statically configured voters and no snapshot.
     #[must_use]
     pub fn plain(index: SegmentIndex, producers: DerivedState) -> Self {
         Self {

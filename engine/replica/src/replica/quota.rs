@@ -1,27 +1,29 @@
-//! How much log there may be (`log.max.bytes`): the batches and the newest snapshot count.
-//! Space that is only allocated does not, and neither do refusals and the records of groups.
+//! Enforces the log quota, `log.max.bytes`.
 //!
-//! Only what clients append is refused, and only by the leader. Records that a leader itself must
-//! write, and all that it sends to others, pass: a quota never stands between replicas.
-//! Tombstones pass too, because only they can make a compacted log smaller, or release a lock.
+//! Batches and the newest snapshot count toward the quota. Preallocated space, rejection records
+//! and consumer group records do not.
+//!
+//! Only the leader enforces the quota, and only on client appends, so it never blocks the leader's
+//! own records or replication. Tombstones get an extra allowance, because they are the only way to
+//! shrink a compacted log or release a lock.
 
 use super::Replica;
 use quorate_format::{Cleanup, Conditions, Decompressor};
 use quorate_raft::Offset;
 use quorate_storage::SnapshotInfo;
 
-/// Tombstones may take a tenth more than the quota, and this much: the last batch that was taken
-/// may have passed the quota by as much.
+/// Allowance for tombstones on top of 110 % of the quota. It covers the last accepted batch, which
+/// may have overshot the quota by this much.
 const TOMBSTONES_EXTRA_BYTES: u64 = 1024 * 1024;
 
-/// On a full disk, tombstones are refused while so many bytes wait for the disk.
+/// Amount of unflushed data at which even tombstones are rejected on a full disk.
 const TOMBSTONES_UNFLUSHED_BYTES: usize = 64 * 1024;
 
-/// From here on there is an alarm, in percent of the quota.
+/// Quota usage, in percent, at which the alarm is raised.
 const ALARM_PERCENT: u64 = 90;
 
-/// The size of segments under the quota `max`. Only whole segments are removed, and never the
-/// active one. So one segment must not hold much of the quota.
+/// Returns the segment size to use under the quota `max`. Only whole inactive segments can be
+/// removed, so each must be a small fraction of the quota.
 #[doc(hidden)]
 #[must_use]
 pub fn segment_bytes_within(max: Option<u64>, configured: u64) -> u64 {
@@ -32,29 +34,29 @@ pub fn segment_bytes_within(max: Option<u64>, configured: u64) -> u64 {
     }
 }
 
-/// How the size of the log stands to its quota.
+/// How close the log is to its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QuotaLevel {
-    /// Far from it, or there is none.
+    /// Usage is below 90 %, or there is no quota.
     Ample,
-    /// At 90 % or above.
+    /// At least 90 % of the quota is used.
     Alarm,
-    /// Used up: clients' appends are refused.
+    /// The quota is exhausted, and client appends are rejected.
     UsedUp,
 }
 
 /// The size of the log and its quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogSize {
-    /// Bytes of all batches, durable or not, and of the newest snapshot, without those of consumer
-    /// groups. After a truncation it may say more than there is, by what was cut off.
+    /// The size of all batches, flushed or not, plus the newest snapshot, excluding consumer group
+    /// records. It may still include recently truncated data.
     pub bytes: u64,
-    /// `log.max.bytes`, if there is a quota.
+    /// The quota (`log.max.bytes`), if one is set.
     pub max: Option<u64>,
 }
 
 impl LogSize {
-    /// Where it stands.
+    /// Returns how close the log is to its quota.
     #[must_use]
     pub fn level(&self) -> QuotaLevel {
         match self.max {
@@ -64,7 +66,7 @@ impl LogSize {
         }
     }
 
-    /// Percent of the quota that are used; 0 without one.
+    /// Returns the percentage of the quota in use, or 0 if there is no quota.
     #[must_use]
     pub fn percent(&self) -> u64 {
         let Some(max) = self.max else { return 0 };
@@ -74,7 +76,7 @@ impl LogSize {
 }
 
 impl Replica {
-    /// The size of the log.
+    /// Returns the log's size and quota.
     #[must_use]
     pub fn log_size(&self) -> LogSize {
         LogSize {
@@ -83,19 +85,21 @@ impl Replica {
         }
     }
 
-    /// Bytes of the batches on the disk, with those of groups.
+    /// Returns the size of all batches on disk, including consumer group records.
     #[doc(hidden)]
     #[must_use]
     pub fn batch_bytes(&self) -> u64 {
         self.index.bytes()
     }
 
-    /// Only its records count. No client can free the space of producers and groups.
+    /// Returns the size of the snapshot's records. Producer and group state is excluded, because
+    /// clients cannot free it.
     fn snapshot_bytes(&self) -> u64 {
         self.snapshot().map_or(0, SnapshotInfo::record_bytes)
     }
 
-    /// Bytes of the batches from `start` on, without those of groups. It may say a little more.
+    /// Returns the size of the batches from `start` on, excluding consumer group records. May
+    /// slightly overestimate.
     pub(super) fn data_bytes_from(&self, start: Offset) -> u64 {
         let flushed = if start <= self.index.log_start() {
             self.index.bytes()
@@ -107,8 +111,10 @@ impl Replica {
         (flushed + self.unflushed_bytes() as u64).saturating_sub(self.group_bytes_from(start))
     }
 
-    /// The first offset that counts against the quota. The last segment goes only after further
-    /// appends, so the part of it that a snapshot replaces must not hold them up.
+    /// Returns the first offset that counts toward the quota.
+    ///
+    /// The last segment can be removed only after further appends. If it is the only one, the part
+    /// covered by the snapshot is not counted, since it could block those appends forever.
     pub(super) fn counted_from(&self) -> Offset {
         let last = Offset(self.index.flushed_end().0 - 1);
         let is_only_segment = || self.index.segment_of(last) == Some(self.index.log_start());
@@ -118,21 +124,23 @@ impl Replica {
         }
     }
 
-    /// The part of the quota that the snapshot leaves.
+    /// Returns the quota that remains after subtracting the snapshot.
     pub(super) fn quota_for_batches(&self) -> Option<u64> {
         Some(self.log_bytes_max?.saturating_sub(self.snapshot_bytes()))
     }
 
-    /// The quota, if it is used up. It is looked at before a batch, not behind it: the log may be
-    /// larger by one batch.
+    /// Returns the quota if it is exhausted. This is checked before each append, so the log can
+    /// exceed it by one batch.
     pub(super) fn used_up_quota(&self) -> Option<u64> {
         (self.log_bytes_max).filter(|_| self.log_size().level() == QuotaLevel::UsedUp)
     }
 
-    /// Whether a client's batch is taken although the disk is full or the quota is used up.
+    /// Returns whether `batch` consists of tombstones that may be appended despite a full disk or
+    /// quota.
     pub(super) fn frees_space(&self, batch: &[u8]) -> bool {
         let is_stuck = self.is_disk_full() && self.unflushed_bytes() >= TOMBSTONES_UNFLUSHED_BYTES;
-        // Batches that the snapshot has too go only when later ones make their segment roll.
+        // Ignore batches covered by the snapshot, since only further appends can roll and remove
+        // their segment.
         let since = self.data_bytes_from(self.snapshot_start());
         let limit = |max: u64| max.saturating_add(max / 10 + TOMBSTONES_EXTRA_BYTES);
         let needed = self.snapshot_bytes() + since;

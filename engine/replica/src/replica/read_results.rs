@@ -1,4 +1,4 @@
-//! Passes the result of a read of the disk to the part that has asked for it.
+//! Routes the result of a disk read to the component that requested it.
 
 use super::{PendingRead, ReadId, Replica, error_code_of};
 use crate::work::{Emitted, Work};
@@ -7,8 +7,10 @@ use quorate_raft::ErrorCode;
 use quorate_storage::ReadError;
 
 impl Replica {
-    /// A read of the disk ended. If the log was cut meanwhile, whatever came of it, the requester
-    /// asks again; else an error is a fault of the log.
+    /// Handles a completed disk read.
+    ///
+    /// If the log was truncated in the meantime, a segment read's result is discarded and the
+    /// requester must retry. Otherwise an error is reported as a fault of the log.
     pub fn on_read(&mut self, id: ReadId, result: Result<Bytes, ReadError>) {
         let Some((generation, read)) = self.reads.end(id) else {
             return;
@@ -38,7 +40,8 @@ impl Replica {
             Err(error) if self.was_removed(&error) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
             Err(error) if is_current => {
                 let unreadable = self.index.unreadable(&error);
-                // A sound voter is about to lead: whoever asked looks for it and asks again.
+                // An undamaged voter is about to take over, so make the requester look for the
+                // leader and retry.
                 let code = match unreadable.is_some() && self.raft.has_sounder_voter() {
                     true => ErrorCode::KAFKA_STORAGE_ERROR,
                     false => error_code_of(&error),

@@ -1,4 +1,4 @@
-//! The reads of the disk that are under way, and who waits for each.
+//! Tracks in-flight disk reads and their purposes.
 
 use crate::work::read_id::ReadId;
 use quorate_raft::{
@@ -6,10 +6,10 @@ use quorate_raft::{
 };
 use std::collections::HashMap;
 
-/// Reads of the disk under way at once, for replicas and consumers together.
+/// Maximum number of concurrent disk reads for replicas and consumers combined.
 const READS_MAX: usize = 64;
 
-/// How many of them consumers may have: a replica that catches up always finds room.
+/// Maximum number of concurrent disk reads for consumers, which leaves slots for lagging replicas.
 const CONSUMER_READS_MAX: usize = 48;
 
 pub(super) enum PendingRead {
@@ -19,32 +19,32 @@ pub(super) enum PendingRead {
         tell_end: Option<ReplicaKey>,
     },
     Consumer,
-    /// Records before the log, out of the snapshot.
+    /// A consumer's read from the compacted snapshot.
     Compacted {
-        /// Where the log began.
+        /// The offset at which the segments took over from the snapshot when the read started.
         below: Offset,
         bytes_max: usize,
     },
-    /// A piece of a snapshot.
+    /// A snapshot chunk for a FetchSnapshot response.
     Piece {
         token: RequestToken,
         response: FetchSnapshotResponse,
     },
-    /// To see that the log can be read.
+    /// A background integrity check of the log.
     Scrub,
-    /// To see that the snapshot can be read.
+    /// A background integrity check of the snapshot.
     SnapshotCheck,
-    /// To make the derived state anew.
+    /// A log read for rebuilding the derived state.
     Replay,
-    /// For the index of the keys, out of the log and out of the snapshot.
+    /// A log read for building the key index.
     Keys,
     SnapshotKeys,
-    /// For a state machine or its backup, likewise.
+    /// A log read for the state machine or a backup.
     Lent,
     LentSnapshot,
 }
 
-/// Each read with the generation of the log in which it began.
+/// The in-flight disk reads, each with the log generation in which it started.
 #[derive(Default)]
 pub(super) struct Reads {
     pending: HashMap<ReadId, (Generation, PendingRead)>,
@@ -59,13 +59,13 @@ impl Reads {
         id
     }
 
-    /// A read that has ended goes on elsewhere, for the same requester.
+    /// Registers a follow-up read under an existing id, so that the same requester gets the result.
     pub(super) fn resume(&mut self, id: ReadId, generation: Generation, read: PendingRead) {
         assert!(id.0 < self.next_id, "{id:?} has never begun");
         self.pending.insert(id, (generation, read));
     }
 
-    /// `None` if nobody waits for it any more.
+    /// Removes a completed read. Returns `None` if it was cancelled.
     pub(super) fn end(&mut self, id: ReadId) -> Option<(Generation, PendingRead)> {
         self.pending.remove(&id)
     }
@@ -74,7 +74,7 @@ impl Reads {
         self.pending.contains_key(&id)
     }
 
-    /// The connection of this request of a peer is gone.
+    /// Cancels the reads for a peer request whose connection has closed.
     pub(super) fn forget(&mut self, gone: RequestToken) {
         self.pending.retain(|_, (_, read)| match read {
             PendingRead::Replica { token, .. } | PendingRead::Piece { token, .. } => *token != gone,

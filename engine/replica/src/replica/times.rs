@@ -7,13 +7,14 @@ use quorate_storage::{ReadError, TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 
 #[derive(Debug, Default)]
 pub(super) struct Times {
-    /// A search borrows it.
+    /// The cached timestamp index, which is moved into each search while it runs.
     known: TimeIndex,
     found: Option<Result<Option<TimedRecord>, ErrorCode>>,
 }
 
 impl Replica {
-    /// Starts a search. [`Self::take_found`] gives its result, before the next one may start.
+    /// Starts a timestamp search. Its result must be collected with [`Self::take_found`] before the
+    /// next search starts.
     pub(crate) fn search_by_time(&mut self, query: TimeQuery) {
         assert!(self.times.found.is_none(), "the last search has no taker");
         let Some(end) = self.visible_end().filter(|_| self.may_read_disk()) else {

@@ -1,13 +1,14 @@
-//! The end of the log for consumers: it comes right after the last committed data record.
+//! Computes the log end that consumers see, which is right after the last committed data record.
 //!
-//! Elections and consumer groups write control records. If consumers saw those at the end of the
-//! log, they would wait for a record at the latest offset minus one, and commit without end.
+//! Elections and consumer groups append control records. If those counted, consumers would wait
+//! forever for a record at the latest offset minus one, and each offset commit would trigger
+//! another.
 
 use super::Replica;
 use quorate_raft::Offset;
 
 impl Replica {
-    /// The latest offset for ListOffsets, once it is known.
+    /// Returns the end of the committed data records, as reported by ListOffsets, if it is known.
     pub(crate) fn latest_offset(&self) -> Option<Offset> {
         let (committed, states) = (self.raft.high_watermark()?, self.derived_state()?);
         let data_end = self.derived.replay.data_before(committed);
@@ -16,7 +17,8 @@ impl Replica {
         Some(data_end.min(states.data_end).max(least).min(committed))
     }
 
-    /// The high watermark that consumers see. They need not wait until the latest offset is known.
+    /// Returns the high watermark to show to consumers. It excludes trailing control records,
+    /// except while the derived state is being rebuilt.
     pub(crate) fn visible_end(&self) -> Option<Offset> {
         self.latest_offset().or(self.raft.high_watermark())
     }

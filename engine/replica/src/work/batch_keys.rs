@@ -1,16 +1,17 @@
-//! The keys and the conditions of one batch, in the form that the index of the keys takes.
+//! Extracts the hashed keys and the conditions of a batch, for use with the key index.
 
 use quorate_format::{BatchError, BatchHeader, Condition, is_misspelt_condition, keyed_records};
 use siphasher::sip128::SipHasher13;
 use std::hash::{BuildHasher, RandomState};
 
-/// Keys and conditions in one request, at most. The raft loop takes each of them into its index.
+/// Maximum number of keys and conditions per request, which bounds the indexing work on the raft
+/// loop.
 pub(crate) const ENTRIES_MAX: usize = 262_144;
 
-/// Stands for a key. Among a billion keys, two share a hash with a chance below 1 in 10^20.
+/// A 128-bit hash of a key. Among a billion keys, the chance of a collision is below 10^-20.
 pub(crate) type KeyHash = (u64, u64);
 
-/// Hashes keys with a secret of this process, so that no client can choose keys that collide.
+/// Hashes keys with a random secret, so that clients cannot craft collisions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyHasher(u64, u64);
 
@@ -29,22 +30,22 @@ impl KeyHasher {
     }
 }
 
-/// A record with a key.
+/// A write or deletion of a key by one record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyChange {
     pub key: KeyHash,
-    /// Its offset in the batch.
+    /// The record's offset relative to the start of its batch.
     pub record: u32,
     pub has_value: bool,
 }
 
-/// Both lists are in the order of the records.
+/// The key changes and conditions of one batch, both in record order.
 #[derive(Debug, Default)]
 pub(crate) struct BatchKeys {
     pub changes: Vec<KeyChange>,
-    /// Each with the offset of its record in the batch.
+    /// The batch's conditions, each with the relative offset of its record.
     pub conditions: Vec<(u32, Condition<KeyHash>)>,
-    /// The first record with a header that only resembles a condition.
+    /// The relative offset of the first record with a header that looks like a misspelt condition.
     pub misspelt: Option<u32>,
 }
 
@@ -53,8 +54,10 @@ impl BatchKeys {
         self.changes.len() + self.conditions.len()
     }
 
-    /// Reads the decompressed records of a batch, in the memory of the batch before. A producer's
-    /// batch has a `limit`. A batch of the log has none, and its headers do not count any more.
+    /// Replaces the contents with the keys and conditions in the decompressed records `plain`.
+    ///
+    /// Pass a `limit` on their number for a produced batch. Pass `None` for a batch that is already
+    /// in the log, whose conditions are then ignored.
     pub(crate) fn read(
         &mut self,
         hasher: KeyHasher,

@@ -1,19 +1,19 @@
-//! A request that a node passes on to the leader.
+//! A request that a node forwards to the leader.
 
 use quorate_raft::{LeaderInfo, Peer};
 use quorate_wire::ApiRequest;
 
-/// A leader holds a change for as long as 20 seconds.
+/// Timeout for a forwarded change, which the leader may hold for up to 20 seconds.
 const CHANGE_TIMEOUT_MS: u64 = 25_000;
 
-/// For a new connection and the response to DescribeQuorum.
+/// Timeout for a forwarded DescribeQuorum request, including connection setup.
 const DESCRIBE_TIMEOUT_MS: u64 = 1_400;
 
-/// A request for the leader.
+/// A request to be forwarded to the leader.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Forward {
-    /// Comes back with the response.
+    /// The id that the driver must pass back with the response.
     pub id: u64,
     #[doc(hidden)]
     pub leader: Peer,
@@ -23,7 +23,8 @@ pub struct Forward {
 
 #[doc(hidden)]
 impl Forward {
-    /// `None` if the address of the leader is not known.
+    /// Addresses `request` to the leader, or returns `None` if the leader or its endpoint is
+    /// unknown.
     #[must_use]
     pub fn new(id: u64, leader: LeaderInfo, request: ApiRequest) -> Option<Self> {
         let leader = Peer {
@@ -37,7 +38,7 @@ impl Forward {
         })
     }
 
-    /// How long the response may take.
+    /// Returns how long to wait for the leader's response.
     #[must_use]
     pub fn timeout_ms(&self) -> u64 {
         match self.request {

@@ -1,5 +1,5 @@
-//! The name of a read of the disk.
+//! The identifier of a disk read.
 
-/// Names a read of the disk that is under way.
+/// Identifies an in-flight disk read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReadId(pub u64);

@@ -1,45 +1,45 @@
-//! A response to a client, and the connection that it returns to.
+//! Responses to clients, and their routing back to the right connection.
 
 use quorate_net::connection_set::{ConnectionSet, Origin};
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiResponse;
 
-/// Which set of connections a request came in on.
+/// The connection set on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// The controller listener's.
+    /// Connections to the controller listener.
     Controllers,
-    /// Clients that the raft loop serves itself.
+    /// Client connections that the raft loop serves itself.
     Clients,
-    /// A client loop's.
+    /// Connections of the client loop with this index.
     Loop(usize),
 }
 
-/// A response on its way to the connection it belongs to.
+/// A reply to a client, together with its destination.
 #[derive(Debug)]
 pub struct Answer {
-    /// Whose set of connections.
+    /// The connection set that received the request.
     pub lane: Lane,
-    /// Which request.
+    /// The connection and request being answered.
     pub origin: Origin,
-    /// What is said.
+    /// The reply to deliver.
     pub reply: Reply,
 }
 
-/// What a client hears.
+/// The way in which a client request is completed.
 #[derive(Debug)]
 pub enum Reply {
-    /// This.
+    /// Send this response.
     Response(ApiResponse),
-    /// Nothing: the request is done, and wants no response (acks=0).
+    /// Complete the request without a response (`acks=0`).
     Silence,
-    /// The connection is closed: the only way to tell who wants no response (acks=0) that a batch
-    /// was refused, with this error. It looks for the leader then, as it does with Kafka.
+    /// Close the connection because of this error, which makes the client look for the leader. As
+    /// in Kafka, this is the only way to signal a rejected batch with `acks=0`.
     HangUp(ErrorCode),
 }
 
 impl Answer {
-    /// The response, if there is one.
+    /// Returns the response message, if the reply has one.
     #[must_use]
     pub fn response(&self) -> Option<&ApiResponse> {
         match &self.reply {
@@ -48,12 +48,12 @@ impl Answer {
         }
     }
 
-    /// Hands the response to the set it belongs to.
+    /// Delivers the reply to its connection.
     pub fn give(self, connections: &mut ConnectionSet) {
         self.show(connections);
     }
 
-    /// The same for a caller that uses its memory again.
+    /// Delivers the reply without consuming it, so that the caller can reuse its buffers.
     #[doc(hidden)]
     pub fn show(&self, connections: &mut ConnectionSet) {
         match &self.reply {

@@ -10,7 +10,7 @@ use quorate_wire::describe_groups::{
 use quorate_wire::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use std::collections::BTreeSet;
 
-/// From this version on, an unknown group is an error (KIP-1043).
+/// The first DescribeGroups version in which an unknown group is an error (KIP-1043).
 const NOT_FOUND_SINCE: i16 = 6;
 
 impl<T> Coordinator<T> {
@@ -27,7 +27,7 @@ impl<T> Coordinator<T> {
         })
     }
 
-    /// The groups that match the filters of the request.
+    /// Lists the groups that match the request's state and type filters.
     #[must_use]
     pub fn list(&self, offsets: &GroupOffsets, request: &ListGroupsRequest) -> ListGroupsResponse {
         let filter = |words: &[String]| {
@@ -57,7 +57,7 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// The state and the members of groups.
+    /// Returns the state and members of each requested group.
     #[must_use]
     pub fn describe(
         &self,
@@ -87,7 +87,7 @@ impl<T> Coordinator<T> {
             }
             described
         };
-        // Each group once: a small request must not cause a huge response.
+        // Skip duplicates, so that a small request cannot cause a huge response.
         let mut seen = BTreeSet::new();
         DescribeGroupsResponse {
             groups: request

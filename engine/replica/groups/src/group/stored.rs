@@ -1,11 +1,12 @@
-//! A stable group as the log stores it, so that the next leader needs no rebalance.
+//! Encodes a stable group for the log, so that the next leader can resume it without a rebalance.
 //!
-//! Integers have 4 bytes, big-endian. Texts, bytes and lists begin with their length.
+//! Integers are 4 bytes, big-endian. Strings, byte strings and lists are length-prefixed.
 //!
 //! ```text
-//! generation, protocol, id of the member that assigns, members. Of each:
-//!     id, fixed ids (none or one), client id, host, protocol type, session timeout,
-//!     rebalance timeout, assignment, protocols. Of each: name, subscription
+//! group    = generation, protocol name, assignor id, [member]
+//! member   = id, [instance id] (zero or one), client id, host, protocol type,
+//!            session timeout, rebalance timeout, assignment, [protocol]
+//! protocol = name, subscription
 //! ```
 
 use super::Group;
@@ -76,7 +77,7 @@ fn take_member<T>(now: Instant, rest: &mut &[u8]) -> Option<Member<T>> {
 }
 
 impl<T> Group<T> {
-    /// The bytes for the log; none if the group has no members.
+    /// Encodes the group for the log. The result is empty if the group has no members.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         if self.has_members() {
@@ -91,7 +92,7 @@ impl<T> Group<T> {
         out
     }
 
-    /// The group of these bytes. The sessions of its members begin now.
+    /// Decodes a stored group, or returns `None` if it is invalid. Session timers start at `now`.
     pub(crate) fn decode(now: Instant, mut rest: &[u8]) -> Option<Self> {
         let rest = &mut rest;
         let mut group = Self {
@@ -101,7 +102,7 @@ impl<T> Group<T> {
             ..Self::default()
         };
         for member in take_list(rest, |rest| take_member(now, rest))? {
-            // A rebalance relies on a protocol that all members know.
+            // Rebalancing assumes that all members share a protocol.
             member.metadata(&group.protocol)?;
             group
                 .members

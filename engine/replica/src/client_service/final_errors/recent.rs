@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 
-/// An entry stays until at least this many newer ones were inserted. The map holds twice as many.
+/// Minimum number of insertions that an entry survives. The map holds at most twice this many.
 const KEPT: usize = 16_384;
 
-/// The entries that were inserted last.
+/// A bounded map that keeps the most recently inserted entries.
 pub(super) struct Recent<K, V> {
     newer: HashMap<K, V>,
     older: HashMap<K, V>,

@@ -1,15 +1,16 @@
-//! Where the committed data ends, if control records follow it.
+//! Tracks runs of control records in order to find where the committed data records end.
 
 use quorate_raft::Offset;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Runs of control records that are followed by data which is not committed yet, ascending.
+/// Ascending offset ranges of control records that are followed by possibly uncommitted data.
 #[derive(Debug, Default)]
 pub(super) struct ControlRuns(VecDeque<Range<Offset>>);
 
 impl ControlRuns {
-    /// Data was appended at `base`. The data before it ended at `data_end`.
+    /// Records the control records, if any, between the previous `data_end` and a new data batch at
+    /// `base`.
     pub(super) fn on_data(&mut self, data_end: Offset, base: Offset, committed: Offset) {
         if data_end < base {
             while self.0.pop_front_if(|run| run.end < committed).is_some() {}
@@ -17,12 +18,12 @@ impl ControlRuns {
         }
     }
 
-    /// The batches from `next` on will be seen again.
+    /// Discards the ranges that a replay from offset `next` will add again.
     pub(super) fn forget_from(&mut self, next: Offset) {
         while self.0.pop_back_if(|run| run.end >= next).is_some() {}
     }
 
-    /// The end of the data before `committed`.
+    /// Returns the end offset of the last data batch below `committed`.
     pub(super) fn data_before(&self, committed: Offset) -> Offset {
         if self.0.back().is_none_or(|run| run.end < committed) {
             return committed;

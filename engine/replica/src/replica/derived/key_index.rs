@@ -1,7 +1,8 @@
-//! The offset of the newest record of each live key.
+//! An in-memory index from each live key's hash to the offset of its latest record.
 //!
-//! A tombstone removes its entry, so the time of a compaction changes no result. The newest changes
-//! can be undone: after a truncation, and for a batch whose condition fails.
+//! A tombstone removes the key's entry, so lookups do not depend on when compaction runs. An undo
+//! log covers the most recent changes. It rolls them back after a truncation, or when a batch fails
+//! its conditions.
 
 use super::needed_ranges::NeededRanges;
 use crate::work::batch_keys::{KeyChange, KeyHash};
@@ -10,16 +11,17 @@ use hashbrown::hash_table::Entry;
 use quorate_raft::Offset;
 use std::collections::VecDeque;
 
-/// Each shard grows by itself, so that the loop never pauses for long.
+/// Number of hash table shards. Each resizes separately, so that rehashing never stalls the loop
+/// for long.
 const SHARDS: usize = 1024;
 
-/// A shard that takes more for each key shrinks. One that has just grown takes 58 bytes.
+/// Memory per key above which a shard is shrunk. A shard that has just grown uses 58 bytes per key.
 const KEY_BYTES_MAX: usize = 64;
 
-/// A smaller shard does not shrink.
+/// Allocation size up to which a shard is never shrunk.
 const SHARD_BYTES_MIN: usize = 256;
 
-/// Changes that can be undone. After a longer truncation, the index is built again.
+/// Maximum length of the undo log. Truncating more changes than this forces a rebuild of the index.
 const UNDO_MAX: usize = 32_768;
 
 struct Undo {
@@ -31,19 +33,20 @@ struct Undo {
 pub(crate) struct KeyIndex {
     shards: Vec<HashTable<(KeyHash, Offset)>>,
     count: usize,
-    /// It has all records before this offset.
+    /// The offset below which all records are indexed.
     end: Offset,
-    /// It has no tombstone at or after this offset.
+    /// An exclusive upper bound on the offsets of the tombstones applied so far.
     tombstones_end: Offset,
-    /// The changes from `undo_from` on, ascending.
+    /// The undo log, which holds the changes from offset `undo_from` on in order.
     undo: VecDeque<Undo>,
     undo_from: Offset,
-    /// It has the changes that have left `undo`, so it never needs to undo one.
+    /// The offset ranges with live values or tombstones. It covers only changes that have left the
+    /// undo log, so it never needs a rollback.
     needed: NeededRanges,
 }
 
 impl KeyIndex {
-    /// The index of a log that begins at `start`, before its first record.
+    /// Creates an empty index for a log that begins at `start`.
     pub(crate) fn new(start: Offset) -> Self {
         Self {
             shards: vec![HashTable::new(); SHARDS],
@@ -64,12 +67,12 @@ impl KeyIndex {
         self.tombstones_end
     }
 
-    /// Live keys.
+    /// Returns the number of live keys.
     pub(crate) fn count(&self) -> usize {
         self.count
     }
 
-    /// The memory of the entries.
+    /// Returns the memory allocated for the hash tables, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.shards.iter().map(HashTable::allocation_size).sum()
     }
@@ -79,7 +82,8 @@ impl KeyIndex {
         found.map(|(_, offset)| *offset)
     }
 
-    /// Skips records from `from` on that a list does not need after the records before `committed`.
+    /// Returns the offset at or after `from` where a key listing should continue, skipping values
+    /// that were overwritten below `committed`.
     pub(crate) fn skip_replaced(&self, from: Offset, committed: Offset) -> Offset {
         // After a large batch, `needed` may have changes that are not committed.
         if self.undo_from > committed {
@@ -90,7 +94,7 @@ impl KeyIndex {
         next.min(counted_end).max(from)
     }
 
-    /// Takes the next records of the batch at `base`.
+    /// Applies key changes from the batch whose base offset is `base`.
     pub(crate) fn apply(&mut self, base: Offset, changes: &[KeyChange]) {
         for &KeyChange {
             key,
@@ -116,7 +120,7 @@ impl KeyIndex {
         }
     }
 
-    /// No further record with a key is before `end`.
+    /// Marks all records below `end` as indexed, and trims the undo log to its limit.
     pub(crate) fn advance(&mut self, end: Offset) {
         self.end = self.end.max(end);
         if let Some(last) = self.undo.len().checked_sub(UNDO_MAX + 1) {
@@ -125,7 +129,7 @@ impl KeyIndex {
         }
     }
 
-    /// No record before `committed` will be undone.
+    /// Discards the undo entries for offsets below `committed`.
     pub(crate) fn forget_undo(&mut self, committed: Offset) {
         while let Some(undo) = self.undo.pop_front_if(|undo| undo.offset < committed) {
             self.undo_from = Offset(undo.offset.0 + 1);
@@ -133,7 +137,8 @@ impl KeyIndex {
         }
     }
 
-    /// Undoes the records from `end` on. False if that is too far back.
+    /// Rolls back the records from `end` on. Returns `false` if the undo log does not reach that
+    /// far, in which case the index must be rebuilt.
     #[must_use]
     pub(crate) fn truncate(&mut self, end: Offset) -> bool {
         while let Some(undo) = self.undo.pop_back_if(|undo| undo.offset >= end) {
@@ -144,7 +149,7 @@ impl KeyIndex {
         self.undo_from <= end
     }
 
-    /// Returns the offset before.
+    /// Sets or removes a key's offset, and returns the previous one.
     fn set(&mut self, key: KeyHash, offset: Option<Offset>) -> Option<Offset> {
         let shard = &mut self.shards[shard_of(key)];
         let hash = |(key, _): &(KeyHash, Offset)| key.1;

@@ -1,16 +1,16 @@
-//! The ranges of offsets that a list must read: those with a live value or a tombstone.
+//! Tracks the offset ranges that a key listing must read: those with a live value or a tombstone.
 //!
-//! A tombstone stays needed, because a list may have read the deleted value beside a live one.
-//! The memory is fixed, so the ranges grow wider as the needed records spread.
+//! Tombstones are needed because a listing may have read the deleted value as part of a range with
+//! a live one. Memory use is fixed, so the ranges get coarser as the needed records spread out.
 
 use quorate_raft::Offset;
 
 const RANGES_MAX: usize = 4096;
 
 pub(super) struct NeededRanges {
-    /// A range has the offsets that are equal without so many low bits.
+    /// The base-2 logarithm of the range width. An offset belongs to range `offset >> shift`.
     shift: u32,
-    /// The number of each range and the count of its needed records, ascending.
+    /// Pairs of range number and count of live values and tombstones, in ascending order.
     ranges: Vec<(i64, u64)>,
 }
 
@@ -22,7 +22,7 @@ impl NeededRanges {
         }
     }
 
-    /// Counts the next record with a key, in place of the value that it has `replaced`.
+    /// Counts the keyed record at `offset`, and discounts the value that it `replaced`.
     pub(super) fn add(&mut self, offset: Offset, replaced: Option<Offset>) {
         if let Some(replaced) = replaced {
             let at = self.position(replaced);
@@ -38,14 +38,14 @@ impl NeededRanges {
         }
     }
 
-    /// The first offset from `from` on that is in a needed range.
+    /// Returns the first offset at or after `from` whose range has a live value or a tombstone.
     pub(super) fn first_from(&self, from: Offset) -> Option<Offset> {
         let later = &self.ranges[self.position(from)..];
         let (number, _) = later.iter().find(|(_, count)| *count > 0)?;
         Some(Offset(number << self.shift).max(from))
     }
 
-    /// The place of the range of `offset`, or else of the next range.
+    /// Returns the index of the range that contains `offset`, or else of the next range.
     fn position(&self, offset: Offset) -> usize {
         let own = offset.0 >> self.shift;
         self.ranges.partition_point(|(number, _)| *number < own)

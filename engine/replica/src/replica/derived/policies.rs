@@ -1,29 +1,30 @@
-//! The cleanup policies that the log has had.
+//! Tracks the history of the log's cleanup policy.
 
 use quorate_format::CleanupPolicy;
 use quorate_raft::Offset;
 use quorate_storage::LoggedSet;
 
-/// Each with the offset of its record, ascending.
+/// The log's cleanup policies with the offsets of their records, in ascending order.
 #[derive(Debug, Default)]
 pub(crate) struct Policies(Vec<(Offset, CleanupPolicy)>);
 
 impl Policies {
-    /// The newest one, committed or not, if the log has any.
+    /// Returns the latest policy in the log, whether committed or not.
     pub(crate) fn newest(&self) -> Option<CleanupPolicy> {
         self.0.last().map(|(_, policy)| *policy)
     }
 
-    /// What counts before `end`.
+    /// Returns the last policy set below offset `end`, or the default.
     pub(crate) fn before(&self, end: Offset) -> CleanupPolicy {
         let count = self.0.partition_point(|(offset, _)| *offset < end);
         let newest = count.checked_sub(1).map(|at| self.0[at].1);
         newest.unwrap_or_default()
     }
-    /// `cleanup.policy` has had its present value at least since this offset.
+    /// Returns an offset since which `cleanup.policy` is known to have had its current value.
     pub(crate) fn cleanup_since(&self) -> Offset {
         let present = self.newest().unwrap_or_default().cleanup;
-        // The first one may be a snapshot's. After a start, those right after it are not known.
+        // The first entry may come from a snapshot. After a restart, the policies right after it
+        // are unknown.
         let unsure = usize::from(self.0.len() > 1);
         let newest_first = self.0.iter().skip(unsure).rev();
         let same = newest_first.take_while(|(_, policy)| policy.cleanup == present);
@@ -37,7 +38,7 @@ impl Policies {
         }
     }
 
-    /// The log was cut to `end`.
+    /// Drops the policies that were removed by truncating the log to `end`.
     pub(super) fn on_truncate(&mut self, end: Offset) {
         self.0.retain(|(offset, _)| *offset < end);
     }

@@ -1,7 +1,10 @@
-//! Keeps the [`DerivedState`] at the end of the log.
+//! Keeps the [`DerivedState`] up to date with the log, and rebuilds it after a truncation.
 //!
-//! That state cannot undo. After a truncation it is made anew from its last copy on: out of memory
-//! where the log is still there, else by reads of the disk.
+//! The state is updated on every append and cannot be rolled back. Instead, up to two in-memory
+//! copies are kept as checkpoints. After a truncation, the log is replayed from the latest
+//! surviving checkpoint, or else from the snapshot or the start of the log. The replay runs in
+//! bounded steps, using the in-memory tail where possible and disk reads otherwise. Until it
+//! finishes, `Replay::current` returns `None`.
 
 use super::control_runs::ControlRuns;
 use crate::now::Now;
@@ -14,57 +17,58 @@ use quorate_storage::{DerivedState, Outline};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Log that is walked over in one turn while the state is made anew: some milliseconds with the
-/// smallest batches.
+/// Bytes of log replayed per loop iteration. This takes a few milliseconds with the smallest
+/// batches.
 pub(in crate::replica) const STEP_BYTES: usize = 1024 * 1024;
 
-/// Pause before a failed read of the disk is tried again.
+/// Delay before a failed disk read is retried.
 const READ_RETRY_MS: u64 = 100;
 
-/// Bytes of log between two copies of few producers, at most. A start after a kill reads the log
-/// from a copy on, so a large `log.tail.bytes` must not make copies rare.
+/// Upper limit on the configured checkpoint interval, in bytes of log. Crash recovery replays from
+/// a checkpoint, so a large `log.tail.bytes` must not make them rare.
 const COPY_INTERVAL_MAX: usize = 32 * 1024 * 1024;
 
-/// Bytes of log between two copies for each producer, at least. This is about a producer's size, so
-/// copies move no more bytes than appends do.
+/// Minimum bytes of log between checkpoints, per known producer. This is about the size of a
+/// producer's state, so checkpoints copy no more data than appends do.
 const COPY_INTERVAL_PER_PRODUCER: usize = 128;
 
-/// Bytes of log between two points of the outline. Only the small tails of tests give fewer.
+/// Bytes of log between two entries of the [`Outline`]. Only tests with small tails use less.
 const POINT_INTERVAL_MAX: usize = 256 * 1024;
 
-/// The state, and how far it follows the log.
+/// The derived state, together with its checkpoints and replay progress.
 pub(crate) struct Replay {
     state: DerivedState,
-    /// `None`: to its end.
+    /// The replay in progress, or `None` if the state is up to date.
     behind: Option<Behind>,
-    /// Copies of one or two earlier ends of the log, ascending. The first is mostly committed, so
-    /// that after a cut only what follows it is walked over again.
+    /// Up to two checkpoints, in offset order. The first is usually committed, so it survives a
+    /// truncation.
     earlier: VecDeque<(Offset, Arc<DerivedState>)>,
-    /// Bytes between two copies, and since the last one.
+    /// Bytes of log between two checkpoints.
     copy_interval: usize,
     uncopied: usize,
-    /// Nothing below is ever cut.
+    /// The high watermark, below which the log is never truncated.
     committed: Offset,
-    /// The state at the end of the newest snapshot. The log may begin there.
+    /// The state at the end of the newest snapshot, used when no checkpoint can serve as a replay
+    /// start.
     floor: Option<(Offset, DerivedState)>,
     control_runs: ControlRuns,
     outline: Outline,
 }
 
-/// A state that does not follow the log to its end.
+/// The progress of a replay that rebuilds the derived state.
 struct Behind {
-    /// The next batch to observe.
+    /// The offset of the next batch to apply.
     next: Offset,
-    /// The read of the disk that is under way.
+    /// The disk read in progress.
     reading: Option<ReadId>,
-    /// What it gave.
+    /// The batches returned by the last disk read, not yet applied.
     records: Option<Bytes>,
-    /// Nothing happens before.
+    /// The earliest time for the next replay step.
     retry_at: Option<Instant>,
 }
 
 impl Replay {
-    /// `state` as it is at `end`.
+    /// Starts tracking from `state`, the derived state at log offset `end`.
     pub(crate) fn new(
         now: Now,
         mut state: DerivedState,
@@ -88,12 +92,12 @@ impl Replay {
         producers
     }
 
-    /// The state, also while it is behind the log.
+    /// Returns the derived state, which may lag behind the log during a replay.
     pub(crate) fn state(&self) -> &DerivedState {
         &self.state
     }
 
-    /// The state, unless it is behind the log.
+    /// Returns the derived state if it is up to date with the log.
     pub(crate) fn current(&self) -> Option<&DerivedState> {
         self.behind.is_none().then_some(&self.state)
     }
@@ -102,17 +106,17 @@ impl Replay {
         self.behind.is_none().then_some(&mut self.state)
     }
 
-    /// The state at earlier offsets, for snapshots.
+    /// Returns the index of derived state at earlier offsets, which snapshot creation uses.
     pub(crate) fn outline(&self) -> &Outline {
         &self.outline
     }
 
-    /// The end of the data before `committed`.
+    /// Returns the end offset of the last data batch below `committed`.
     pub(crate) fn data_before(&self, committed: Offset) -> Offset {
         self.control_runs.data_before(committed)
     }
 
-    /// Takes the state at an earlier end, which recovery has found.
+    /// Adds an older checkpoint that recovery has found.
     pub(crate) fn take_earlier(&mut self, now: Now, (end, mut state): (Offset, DerivedState)) {
         if self.earlier.front().is_none_or(|(at, _)| end < *at) {
             state.producers.seen_all(now.instant);
@@ -120,12 +124,12 @@ impl Replay {
         }
     }
 
-    /// When to go on, if that waits for nothing but time.
+    /// Returns when the next replay step is due, unless the replay is waiting for a disk read.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.behind.as_ref().and_then(|behind| behind.retry_at)
     }
 
-    /// A batch was appended. Those behind are met on the way.
+    /// Applies an appended batch. Does nothing during a replay, which will reach the batch later.
     pub(crate) fn on_append(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
         if self.behind.is_none() {
             self.observe(now, header, batch);
@@ -146,7 +150,7 @@ impl Replay {
         }
     }
 
-    /// Remembers the state, which is that at `end`.
+    /// Saves the current state as the checkpoint for offset `end`.
     fn copy(&mut self, end: Offset) {
         let is_next = self.earlier.back().is_none_or(|(last, _)| *last < end);
         assert!(
@@ -163,7 +167,7 @@ impl Replay {
         self.forget_copies();
     }
 
-    /// One copy of what is committed is enough.
+    /// Drops the older checkpoint once the newer one is committed.
     fn forget_copies(&mut self) {
         let newest = self.earlier.get(1);
         if newest.is_some_and(|(end, _)| *end <= self.committed) {
@@ -171,8 +175,7 @@ impl Replay {
         }
     }
 
-    /// The log was cut to `end`: nothing is known until what follows the last copy has been walked
-    /// over again, or all of it.
+    /// Starts a replay after the log was truncated to `end`, from the latest usable checkpoint.
     pub(crate) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
         while self.earlier.pop_back_if(|(at, _)| *at > end).is_some() {}
         let next = match self.earlier.back() {
@@ -201,19 +204,19 @@ impl Replay {
         });
     }
 
-    /// A committed offset at which the state is known, and that state.
+    /// Returns a committed checkpoint and its offset, if there is one.
     pub(crate) fn known_at(&self) -> Option<(Offset, &Arc<DerivedState>)> {
         let (at, state) = self.earlier.front()?;
         (*at <= self.committed).then_some((*at, state))
     }
 
-    /// Takes the state at the end of the newest snapshot.
+    /// Records the derived state at the end of the newest snapshot.
     pub(crate) fn set_floor(&mut self, end: Offset, state: DerivedState) {
         self.outline.forget_before(end);
         self.floor = Some((end, state));
     }
 
-    /// A snapshot that ends at `end` has replaced the log.
+    /// Resets the state after a snapshot ending at `end` has replaced the log.
     pub(crate) fn restart(&mut self, now: Now, end: Offset, state: DerivedState) {
         self.earlier.clear();
         self.outline.restart(end);
@@ -225,19 +228,19 @@ impl Replay {
         self.copy(end);
     }
 
-    /// A read of the disk ended; without records if it failed or the log was cut.
+    /// Stores the result of a disk read. `records` is `None` if it failed or the log was truncated.
     pub(crate) fn on_read(&mut self, id: ReadId, records: Option<Bytes>) {
         if let Some(behind) = &mut self.behind
             && behind.reading == Some(id)
         {
             behind.reading = None;
-            // Nothing read is a batch that is not there: it is asked for again, later.
+            // An empty result makes no progress, so the read is retried after a delay.
             behind.records = Some(records.unwrap_or_default());
         }
     }
 
-    /// Follows the log, which has the records in `start..end`, by one step. Returns the offset
-    /// from which the disk has to be read for that.
+    /// Runs one replay step over a log that spans `start..end`. Returns an offset if the caller
+    /// must read the disk from there.
     pub(crate) fn step(
         &mut self,
         now: Now,
@@ -250,7 +253,7 @@ impl Replay {
             return None;
         }
         behind.retry_at = None;
-        // The log may have lost its beginning since the copy was made.
+        // The log may have been trimmed past the checkpoint.
         if behind.next < start
             && let Some((at, state)) = &self.floor
         {
@@ -283,7 +286,7 @@ impl Replay {
         None
     }
 
-    /// The read that [`Self::step`] has asked for is under way.
+    /// Records that the read requested by [`Self::step`] has started.
     pub(crate) fn on_reading(&mut self, id: ReadId) {
         self.behind
             .as_mut()
@@ -291,7 +294,7 @@ impl Replay {
             .reading = Some(id);
     }
 
-    /// Observes the batches in `bytes` from `next` on; where they end.
+    /// Applies the batches in `bytes` from offset `next` on, and returns the offset reached.
     fn walk(&mut self, now: Now, next: Offset, bytes: &[u8]) -> Offset {
         let mut end = next;
         for (header, range) in batches(bytes).map_while(Result::ok) {

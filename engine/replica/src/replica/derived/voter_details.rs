@@ -1,25 +1,25 @@
-//! The details of the voters in the log, and the id of the cluster.
+//! Keeps the parts of voter set records that the Raft core does not track.
 //!
-//! The core knows one address of a voter. A record may say more of it: other listeners, and what it
-//! supports. That is kept here and written again.
+//! The core knows one endpoint per voter. A record can also hold other listeners, supported
+//! versions and the cluster id, which must be carried over into the next record.
 
 use quorate_format::{LoggedVoter, VoterListener};
 use quorate_raft::{Offset, Voter};
 use quorate_storage::LoggedSet;
 use quorate_wire::KRAFT_VERSIONS;
 
-/// Voters of long ago are not asked for any more.
+/// Maximum number of voters whose details are kept. The oldest entries are evicted first.
 const KNOWN_MAX: usize = 1000;
 
-/// What is known of voters beyond their address.
+/// The listeners and supported versions of known voters, and the cluster id.
 #[derive(Debug, Default)]
 pub(crate) struct VoterDetails {
     /// Name of the listener at which voters reach each other.
     pub listener: String,
     known: Vec<LoggedVoter>,
-    /// The id of the cluster, for the records that name voters: as the newest of them says it.
+    /// The cluster id to write into voter set records, as given by the latest such record if any.
     pub cluster_id: Option<String>,
-    /// Where the log says it.
+    /// The offset of the latest record that contains the cluster id.
     cluster_at: Option<Offset>,
 }
 
@@ -39,7 +39,7 @@ impl VoterDetails {
             .drain(..self.known.len().saturating_sub(KNOWN_MAX));
     }
 
-    /// The id of the cluster, if a record below `committed` says it.
+    /// Returns the cluster id if the record that contains it is committed.
     pub(crate) fn agreed_cluster_id(&self, committed: Option<Offset>) -> Option<&str> {
         self.cluster_id
             .as_deref()
