@@ -4,17 +4,17 @@ use super::keys::{self, Key, Kind};
 use super::values::Values;
 use quorate_wire::describe_configs::DescribedConfig;
 
-/// Kafka's numbers for the origin of a value.
+/// Kafka's `ConfigSource` code for a value that is set in the node's static configuration.
 const FILE: i8 = 4;
 const DEFAULT: i8 = 5;
 
-/// Kafka's numbers for the type of a value.
+/// Kafka's `ConfigType` code for a boolean setting.
 const BOOLEAN: i8 = 1;
 const STRING: i8 = 2;
 const LONG: i8 = 5;
 const PASSWORD: i8 = 9;
 
-/// Keys with these endings hold secrets, or PEM text that may contain one.
+/// The suffixes of keys that hold secrets, or PEM text that may contain one.
 const SECRETS: [&str; 5] = [
     ".password",
     ".key",
@@ -23,13 +23,14 @@ const SECRETS: [&str; 5] = [
     ".certificates",
 ];
 
-/// Whether a key is absent from the file, and a program has left its `value` as it was.
+/// Returns whether `key` was not configured and the application has not changed `value` from its
+/// default.
 pub(super) fn is_default(described: &[DescribedConfig], key: &Key, value: u64) -> bool {
     let found = described.iter().find(|one| one.name == key.name);
     found.is_some_and(|one| one.config_source == DEFAULT && one.value == Some(value.to_string()))
 }
 
-/// The value of a key, if the configuration sets it.
+/// Returns the value of `key` if it was configured explicitly.
 pub(super) fn given<'a>(described: &'a [DescribedConfig], key: &Key) -> Option<&'a str> {
     let found = described.iter().find(|one| one.name == key.name);
     found
@@ -38,7 +39,8 @@ pub(super) fn given<'a>(described: &'a [DescribedConfig], key: &Key) -> Option<&
         .as_deref()
 }
 
-/// All keys. A secret, and a default that is derived from other keys, has no value.
+/// Builds the DescribeConfigs entries for all keys. The values of secrets and derived defaults are
+/// omitted.
 pub(super) fn describe(values: &Values) -> Vec<DescribedConfig> {
     let describe = |key: &&'static Key| {
         let is_sensitive = SECRETS.iter().any(|ending| key.name.ends_with(ending));

@@ -1,4 +1,5 @@
-//! The table of keys as a page: docs/configuration.md is what [`markdown`] says, held by a test.
+//! Generates docs/configuration.md from the key definitions. A test checks that the file matches
+//! [`markdown`].
 
 use super::keys::{self, Absent, Key};
 use std::fmt::Write as _;
@@ -55,7 +56,7 @@ values are equal.
 |---|---|---|---|
 ";
 
-/// The whole page.
+/// Returns the configuration reference as a Markdown page.
 #[must_use]
 pub fn markdown() -> String {
     let mut page = HEAD.to_owned();
@@ -90,7 +91,8 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// `REWRITE=1 cargo test -p quorate-config configuration_page` writes the page anew.
+    /// Checks that docs/configuration.md is current. Regenerate it with
+    /// `REWRITE=1 cargo test -p quorate-config configuration_page`.
     #[test]
     fn configuration_page_is_the_table_of_keys() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");

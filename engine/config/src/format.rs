@@ -1,11 +1,12 @@
-//! Formatting: giving a data directory its identity, and checking it before a node starts.
+//! Formats a data directory, which assigns its identity, and verifies that identity before a node
+//! starts.
 //!
-//! Formatting is always an operator's explicit act. A node never creates a log that is missing: an
-//! unmounted volume would turn a voter that promised votes and acknowledged records into one that
-//! remembers nothing, and a majority of such voters elects a leader without the committed records.
+//! Formatting must be requested explicitly, and a node never recreates a missing log. Otherwise an
+//! unmounted volume would make a voter forget its votes and acknowledged records, and a majority of
+//! such voters could elect a leader that lacks committed records.
 //!
-//! On disk a formatted directory has `meta.properties` and `<topic>-0/partition.metadata`; the
-//! latter is written first, so a directory with the former but not the latter has lost its log.
+//! A formatted directory contains `<topic>-0/partition.metadata` and `meta.properties`, written in
+//! that order. A directory with only `meta.properties` has therefore lost its log.
 
 pub use crate::meta_properties::Meta;
 
@@ -28,48 +29,53 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 use thiserror::Error;
 
-/// Names the topic id inside the log's directory, as Kafka does for every partition.
+/// The file in the log directory that stores the topic ID, as in every Kafka partition.
 const PARTITION_METADATA: &str = "partition.metadata";
-/// In the root of an ext4.
+/// The directory that a fresh ext4 file system has at its root.
 const LOST_AND_FOUND: &str = "lost+found";
-/// All that `kafka-storage format` puts there: what a new cluster begins with.
+/// The initial snapshot of a new cluster, which is the only file that `kafka-storage format` puts
+/// in the log directory.
 const BOOTSTRAP_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 
-/// What an operator asks for.
+/// The options for formatting a data directory.
 #[derive(Clone, Copy, Debug)]
 pub struct FormatRequest<'a> {
-    /// The cluster id; `None`: a random one, or that of a directory that is formatted already.
+    /// The cluster ID to use. With `None`, a new directory gets a random ID and an already
+    /// formatted one keeps its own.
     pub cluster_id: Option<&'a str>,
-    /// Whether a directory that is formatted already, for this node and cluster, is fine.
+    /// Whether to succeed if the directory is already formatted for this node and cluster.
     pub ignore_formatted: bool,
-    /// The time, in seconds since 1970.
+    /// The current time, in seconds since the Unix epoch.
     pub now_s: u64,
 }
 
-/// The voters that a new quorum begins with, or how this node learns them.
+/// The source of a new quorum's initial voter set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FirstVoters {
-    /// Those of `controller.quorum.voters`; without that key those that the quorum has.
+    /// Use the voters in `controller.quorum.voters`, or learn them from an existing quorum if that
+    /// key is unset.
     Configured,
-    /// This node alone. They stand in the log, and can change.
+    /// Start with this node as the only voter. The voter set is stored in the log and can change
+    /// later.
     OnlyThis,
-    /// These, each with its directory id. They stand in the log, and can change.
+    /// Start with the given voters and directory IDs. The voter set is stored in the log and can
+    /// change later.
     These(VoterSet),
 }
 
-/// What formatting found or did.
+/// The outcome of formatting a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Formatted {
-    /// The directory got this identity.
+    /// The directory was newly formatted with this identity.
     New(Meta),
-    /// It had this one, and nothing was changed.
+    /// The directory was already formatted with this identity, and was left unchanged.
     Already(Meta),
 }
 
-/// Why a directory is not formatted, or not for this node.
+/// An error in formatting a data directory, or in verifying that it belongs to this node.
 #[derive(Debug, Error)]
 pub enum FormatError {
-    /// No meta.properties.
+    /// The data directory has no `meta.properties` file.
     #[error(
         "{} is not formatted: it has no meta.properties. If this node ran before, do not format \
          it: check that its volume is mounted. For a new node, run: quorate format --config {} \
@@ -77,72 +83,72 @@ pub enum FormatError {
         dir.display(), config.display()
     )]
     NotFormatted {
-        /// The data directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// The configuration file.
+        /// The path of the configuration file.
         config: PathBuf,
     },
-    /// It is formatted, and `--ignore-formatted` was not given.
+    /// The directory is already formatted, and `--ignore-formatted` was not given.
     #[error(
         "{} is already formatted for node {node_id} of cluster {cluster_id}. Nothing was changed. \
          With --ignore-formatted the command succeeds in this case",
         dir.display()
     )]
     AlreadyFormatted {
-        /// The data directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Its node.
+        /// The node ID that the directory is formatted for.
         node_id: NodeId,
-        /// Its cluster.
+        /// The cluster ID that the directory is formatted for.
         cluster_id: String,
     },
-    /// It belongs to another node.
+    /// The data directory belongs to another node.
     #[error(
         "{} has node.id={found}, but {} has node.id={configured}: the data directory belongs to \
          another node. Correct node.id or log.dirs in the configuration",
         path.display(), config.display()
     )]
     OtherNode {
-        /// The meta.properties.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// Its node.
+        /// The node ID stored in the data directory.
         found: NodeId,
-        /// The configuration file.
+        /// The path of the configuration file.
         config: PathBuf,
-        /// The node configured there.
+        /// The node ID in the configuration.
         configured: NodeId,
     },
-    /// It belongs to another cluster.
+    /// The data directory belongs to another cluster.
     #[error(
         "{} has cluster.id={found}, but --cluster-id is {given}: the data directory belongs to \
          another cluster. Correct --cluster-id or log.dirs",
         path.display()
     )]
     OtherCluster {
-        /// The meta.properties.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// Its cluster.
+        /// The cluster ID stored in the data directory.
         found: String,
-        /// The one asked for.
+        /// The requested cluster ID.
         given: String,
     },
-    /// It has a log of another topic id.
+    /// The log's topic ID differs from the configured one.
     #[error(
         "{} has topic_id {found}, but quorum.topic.id in {} is {configured}. Correct \
          quorum.topic.id or log.dirs",
         path.display(), config.display()
     )]
     OtherTopic {
-        /// The partition.metadata.
+        /// The path of the `partition.metadata` file.
         path: PathBuf,
-        /// Its id.
+        /// The topic ID stored in the log directory.
         found: String,
-        /// The configuration file.
+        /// The path of the configuration file.
         config: PathBuf,
-        /// The id configured there.
+        /// The topic ID in the configuration.
         configured: String,
     },
-    /// Identity without a log.
+    /// The data directory has a `meta.properties` file, but its log is missing.
     #[error(
         "{} belongs to node {node_id}, but its log is missing: {} does not exist. Check the \
          volume, log.dirs and quorum.topic.name. Without its log, this node would forget its votes \
@@ -150,43 +156,43 @@ pub enum FormatError {
         meta.display(), missing.display()
     )]
     LogMissing {
-        /// The meta.properties.
+        /// The path of the `meta.properties` file.
         meta: PathBuf,
-        /// Its node.
+        /// The node ID stored in the data directory.
         node_id: NodeId,
-        /// What was looked for.
+        /// The path of the file that was expected to exist.
         missing: PathBuf,
     },
-    /// Two lists of voters.
+    /// The voters are specified both in the configuration and in the format command.
     #[error(
         "{} sets controller.quorum.voters, and the command names the voters as well. For voters \
          that can change, replace the key by controller.quorum.bootstrap.servers",
         config.display()
     )]
     TwoVoterLists {
-        /// The configuration file.
+        /// The path of the configuration file.
         config: PathBuf,
     },
-    /// The first voters do not include this node.
+    /// The initial voters do not include this node.
     #[error(
         "--initial-controllers does not list node {node_id}. Format a node that joins later \
          without this option"
     )]
     NotAFirstVoter {
-        /// This node.
+        /// The ID of the node being formatted.
         node_id: NodeId,
     },
-    /// An observer that could ask nobody.
+    /// The node would start as an observer, but has no bootstrap server other than itself.
     #[error(
         "{} lists only this node in controller.quorum.bootstrap.servers. List other nodes too, or \
          begin a quorum of one with --standalone",
         config.display()
     )]
     OnlyItself {
-        /// The configuration file.
+        /// The path of the configuration file.
         config: PathBuf,
     },
-    /// A log without an identity.
+    /// The data directory contains a log but no `meta.properties` file.
     #[error(
         "{} contains a log, but {} has no meta.properties. The log may belong to another node, \
          or to a format that failed: restore its meta.properties, or move the log away before you \
@@ -194,70 +200,72 @@ pub enum FormatError {
         log.display(), dir.display()
     )]
     LogWithoutMeta {
-        /// The log's directory.
+        /// The path of the log directory.
         log: PathBuf,
-        /// The data directory.
+        /// The path of the data directory.
         dir: PathBuf,
     },
-    /// A cluster id with characters that cannot be one.
+    /// The cluster ID is empty, too long, or contains invalid characters.
     #[error(
         "{given:?} is not a valid cluster id. It must have 1 to 255 visible characters without \
          spaces; quorate random-uuid prints one"
     )]
     BadClusterId {
-        /// The one given.
+        /// The rejected cluster ID.
         given: String,
     },
-    /// meta.properties cannot be used.
+    /// The `meta.properties` file is unreadable or invalid.
     #[error(transparent)]
     Meta(#[from] MetaError),
-    /// partition.metadata cannot be used.
+    /// The `partition.metadata` file is corrupt.
     #[error("{} is damaged: {source}. Restore the file", path.display())]
     BadPartitionMetadata {
-        /// The file.
+        /// The path of the `partition.metadata` file.
         path: PathBuf,
-        /// What is wrong.
+        /// The underlying decoding error.
         source: FileFormatError,
     },
-    /// A backup without anybody who begins with it.
+    /// A backup was given without the initial voters of the new quorum.
     #[error(
         "--from begins a new quorum, so it needs the first voters: give --standalone or \
          --initial-controllers. A node that joins copies the log from its quorum"
     )]
     BackupWithoutVoters,
-    /// The backup cannot be used.
+    /// The backup cannot be restored.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("cannot {operation} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// A description of the failed operation.
         operation: &'static str,
-        /// On what.
+        /// The path on which the operation failed.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// A backup that a new quorum begins with.
+/// A backup to restore into a new quorum.
 pub struct BackupSource<'a> {
-    /// The file.
+    /// The path of the backup file.
     pub path: &'a Path,
-    /// Called with the bytes that were read since the last call.
+    /// A progress callback, invoked with the number of bytes read since the previous call.
     pub progress: &'a mut dyn FnMut(u64),
 }
 
-/// Formats the data directory of `config` for a quorum that begins with the `first` voters. It
-/// creates the directory if need be. `from` is a backup, which each first voter needs, and the gap
-/// between its offsets and those of new records.
+/// Formats the data directory of `config` for a quorum with the initial voters `first`, creating
+/// the directory if necessary.
 ///
-/// Nothing is changed on an error other than [`FormatError::Io`]. After that one, formatting again
-/// is safe.
+/// `from` optionally gives a backup to restore, and the offset gap to leave between it and new
+/// records. Every initial voter must restore the same backup.
+///
+/// A request that fails validation changes nothing. After [`FormatError::Io`], it is safe to format
+/// again.
 ///
 /// # Errors
-/// The directory is formatted already (for another node, or without `ignore_formatted`), holds data
-/// of unknown origin, or cannot be written. Or the voters or the backup cannot be used.
+/// Fails if the directory is already formatted (for another node, or without `ignore_formatted`),
+/// holds data of unknown origin, or cannot be written, or if the voters or the backup are invalid.
 pub fn format_directory(
     config: &ServerConfig,
     request: FormatRequest<'_>,
@@ -268,10 +276,11 @@ pub fn format_directory(
     format_with_gap(config, request, first, from)
 }
 
-/// The same as [`format_directory`], with any rule for the gap.
+/// Formats a data directory like [`format_directory`], but takes a rule for choosing the offset gap
+/// after a restored backup.
 ///
 /// # Errors
-/// As there.
+/// Fails like [`format_directory`].
 #[doc(hidden)]
 pub fn format_with_gap(
     config: &ServerConfig,
@@ -311,11 +320,11 @@ pub fn format_with_gap(
     Ok(Formatted::New(meta))
 }
 
-/// The identity of the data directory of `config`, if a node with this configuration may start on
-/// it. Changes nothing.
+/// Verifies that a node with this configuration may start on its data directory, and returns the
+/// directory's identity. Modifies nothing.
 ///
 /// # Errors
-/// Not formatted, formatted for another node or topic, or its log is missing.
+/// Fails if the directory is unformatted, belongs to another node or topic, or has lost its log.
 pub fn check_formatted(config: &ServerConfig) -> Result<Meta, FormatError> {
     let Some(meta) = Meta::read(&config.log_dir)? else {
         return Err(FormatError::NotFormatted {
@@ -363,7 +372,8 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> F
     }
 }
 
-/// Kafka takes any text; what cannot stand in an argument or a line is refused.
+/// Checks that a cluster ID has 1 to 255 visible ASCII characters. Kafka accepts any text, but the
+/// ID must be usable as a command-line argument and on one line of a file.
 fn check_cluster_id(given: &str) -> Result<(), FormatError> {
     if (1..=255).contains(&given.len()) && given.bytes().all(|b| b.is_ascii_graphic()) {
         return Ok(());
@@ -401,8 +411,8 @@ fn check_cluster(
     }
 }
 
-/// A log's directory may hold what a new file system has, and what an interrupted formatting has
-/// left if this one writes it again. Anything else would become a part of the new log.
+/// Fails if the log directory contains files that would wrongly become part of the new log. Only
+/// `lost+found` and leftovers that this format will overwrite are allowed.
 fn refuse_foreign_log(
     config: &ServerConfig,
     is_written_again: impl Fn(&str) -> bool,
@@ -419,7 +429,7 @@ fn refuse_foreign_log(
     Err(FormatError::LogWithoutMeta { log, dir })
 }
 
-/// The names in a directory; none if it is not there.
+/// Returns the file names in `dir`, or an empty list if it does not exist.
 fn names_in(dir: &Path) -> Result<Vec<String>, FormatError> {
     let failed = || io_error("read the directory", dir);
     let entries = match fs::read_dir(dir) {
@@ -451,7 +461,8 @@ fn new_meta(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Meta, For
     })
 }
 
-/// The data directory of this node, if the voters name one.
+/// Validates the initial voters against the configuration. Returns this node's directory ID if the
+/// voter list specifies one.
 fn check_first_voters(
     config: &ServerConfig,
     first: &FirstVoters,
@@ -472,7 +483,8 @@ fn check_first_voters(
     }
 }
 
-/// The first voters as the log names them; `None` if the configuration does.
+/// Returns the initial voter set to store in the log, or `None` if the voters come from the
+/// configuration.
 fn logged_voters(config: &ServerConfig, meta: &Meta, first: &FirstVoters) -> Option<LoggedVoters> {
     let own = || Voter {
         key: ReplicaKey::new(config.node_id, DirectoryId(meta.directory_id)),
@@ -497,7 +509,8 @@ fn logged_voters(config: &ServerConfig, meta: &Meta, first: &FirstVoters) -> Opt
     })
 }
 
-/// Writes what the log begins with: Kafka's snapshot of nothing, which names the voters.
+/// Writes the bootstrap snapshot, which has Kafka's format and holds the initial voters but no
+/// data.
 fn write_first_voters(config: &ServerConfig, voters: &LoggedVoters, now_s: u64) -> io::Result<()> {
     let now_ms = i64::try_from(now_s).unwrap_or(0) * 1000;
     let mut snapshot = CheckpointWriter::create(&config.topic_dir(), Offset(0), Epoch(0), now_ms)?;
@@ -505,7 +518,8 @@ fn write_first_voters(config: &ServerConfig, voters: &LoggedVoters, now_s: u64) 
     snapshot.finish().map(drop)
 }
 
-/// The log's directory first, the identity last: what is there without it is not formatted.
+/// Writes the log directory and then `meta.properties`, so that an interrupted run leaves the
+/// directory unformatted.
 fn write_directory(
     config: &ServerConfig,
     meta: &Meta,
@@ -553,7 +567,7 @@ fn restore(
     Ok(())
 }
 
-/// Makes `dir` and its own entry durable. Directories further up are the operator's.
+/// Fsyncs `dir` and its parent. The operator is responsible for directories further up.
 fn sync_with_parent(dir: &Path) -> Result<(), FormatError> {
     let parent = dir.parent().filter(|parent| *parent != Path::new(""));
     for dir in [dir, parent.unwrap_or(Path::new("."))] {
@@ -562,7 +576,7 @@ fn sync_with_parent(dir: &Path) -> Result<(), FormatError> {
     Ok(())
 }
 
-/// The topic id that `path` names; `None` if there is no such file.
+/// Reads the topic ID from a `partition.metadata` file. Returns `None` if the file does not exist.
 fn read_topic_id(path: &Path) -> Result<Option<[u8; 16]>, FormatError> {
     let content = match fs::read(path) {
         Ok(content) => content,

@@ -1,14 +1,16 @@
-//! `meta.properties`: whose data directory this is (Kafka's MetaProperties, version 1).
+//! The `meta.properties` file, which records the node and cluster that own a data directory
+//! (Kafka's `MetaProperties`, version 1).
 //!
-//! Written once, by formatting, and never changed afterwards. Reading understands what Kafka
-//! writes; unknown keys are passed over, as Kafka does. Nothing here decides whether a node may
-//! start.
+//! Formatting writes the file. A cluster ID that was left open is filled in once it has been
+//! learned from the quorum. Files written by Kafka can be read, and unknown keys are ignored, as in
+//! Kafka. This module does not decide whether a node may start.
 
 pub use quorate_net::raft_wire::CLUSTER_FROM_QUORUM as FROM_QUORUM;
 use quorate_storage::{Disk, FileDisk, replace_file, write_synced};
 use time::UtcDateTime;
 
-/// This file keeps an embedded node from starting again with a state that differs.
+/// The name of the marker file that prevents an embedded node from restarting after its state
+/// machine has diverged.
 #[doc(hidden)]
 pub const DIFFERS_FILE: &str = "state-differs";
 
@@ -21,82 +23,82 @@ use std::io::{self};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Name of the file in the data directory.
+/// The name of the identity file in a data directory.
 pub const FILE_NAME: &str = "meta.properties";
 
-/// The identity of a data directory.
+/// The identity of a data directory, as stored in `meta.properties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Meta {
-    /// `cluster.id`: the same on all nodes of a cluster. Any text; mostly 22 characters of
-    /// base64url.
+    /// The ID shared by all nodes of the cluster (`cluster.id`). It can be any text, but is usually
+    /// 22 base64url characters.
     pub cluster_id: String,
-    /// `node.id`
+    /// The ID of the node that owns the directory (`node.id`).
     pub node_id: NodeId,
-    /// `directory.id`: this directory among all others, ever.
+    /// The globally unique ID of this data directory (`directory.id`).
     pub directory_id: [u8; 16],
 }
 
-/// Why a meta.properties cannot be used.
+/// An error in reading or parsing `meta.properties`.
 #[derive(Debug, Error)]
 pub enum MetaError {
-    /// It cannot be read.
+    /// The `meta.properties` file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// It is no properties file.
+    /// The file is not valid `.properties` syntax.
     #[error("{}:{}: {source}", path.display(), source.line())]
     Syntax {
-        /// The file.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// What is wrong.
+        /// The syntax error, including its line number.
         source: PropertiesError,
     },
-    /// It has a version that is not known.
+    /// The file has an unsupported format version.
     #[error(
         "{} has version {version:?}, but this release supports only 1. Start the release that \
          wrote the file, or a newer one",
         path.display()
     )]
     UnknownVersion {
-        /// The file.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// What it says.
+        /// The format version found in the file.
         version: String,
     },
-    /// A key is not there.
+    /// A required key is missing or empty.
     #[error("{} has no {key}. Restore the file", path.display())]
     MissingKey {
-        /// The file.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// Which.
+        /// The name of the missing key.
         key: &'static str,
     },
-    /// A value is not one.
+    /// A key has a malformed value.
     #[error(
         "{}: {key} is {value:?}, which is not a valid {expected}. Restore the file",
         path.display()
     )]
     InvalidValue {
-        /// The file.
+        /// The path of the `meta.properties` file.
         path: PathBuf,
-        /// Which.
+        /// The key whose value is malformed.
         key: &'static str,
-        /// What it says.
+        /// The malformed value found in the file.
         value: String,
-        /// What it should be.
+        /// A description of the expected value.
         expected: &'static str,
     },
 }
 
 impl Meta {
-    /// The identity that `text`, read from `path`, states.
+    /// Parses the contents of a `meta.properties` file. `path` is used in error messages.
     ///
     /// # Errors
-    /// Another version than 1, a key missing or malformed.
+    /// Fails if the syntax is invalid, the version is not 1, or a key is missing or malformed.
     pub fn parse(path: &Path, text: &str) -> Result<Self, MetaError> {
         let syntax = |source| MetaError::Syntax {
             path: path.to_owned(),
@@ -130,7 +132,7 @@ impl Meta {
         }
         let (node_id, directory_id) = (get("node.id")?, get("directory.id")?);
         let node = node_id.parse().ok().filter(|id: &NodeId| *id >= 0);
-        // Zeros stand for "no directory" wherever one is named.
+        // The all-zero ID is reserved to mean "no directory".
         let directory = uuid::decode(directory_id).filter(|id| *id != [0; 16]);
         Ok(Self {
             cluster_id: get("cluster.id")?.to_owned(),
@@ -140,7 +142,8 @@ impl Meta {
         })
     }
 
-    /// The text of the file, with the time of writing (seconds since 1970, UTC) as Java has it.
+    /// Serializes the identity as `meta.properties` text, with a Java-style timestamp comment for
+    /// `written_at_s` (seconds since the Unix epoch).
     #[must_use]
     pub fn encode(&self, written_at_s: u64) -> String {
         let (node_id, directory_id) = (self.node_id.to_string(), uuid::encode(self.directory_id));
@@ -155,11 +158,11 @@ impl Meta {
         )
     }
 
-    /// The identity of the data directory `dir`; `None` if it has no meta.properties (or is not
-    /// there at all).
+    /// Reads the identity of the data directory `dir`. Returns `None` if the directory or its
+    /// `meta.properties` does not exist.
     ///
     /// # Errors
-    /// The file is there and cannot be read or used.
+    /// Fails if the file exists but is unreadable or invalid.
     pub fn read(dir: &Path) -> Result<Option<Self>, MetaError> {
         let path = dir.join(FILE_NAME);
         match fs::read(&path) {
@@ -169,10 +172,11 @@ impl Meta {
         }
     }
 
-    /// Writes the id of the quorum into the file in `dir`, if it is still open there.
+    /// Stores the cluster ID learned from the quorum in `dir`, unless the directory already has
+    /// one.
     ///
     /// # Errors
-    /// The file cannot be read or written.
+    /// Fails if the file cannot be read or written.
     pub fn adopt_cluster(dir: &Path, cluster_id: &str, now_s: u64) -> io::Result<()> {
         let meta = Self::read(dir).map_err(io::Error::other)?;
         match meta.filter(|meta| meta.cluster_id == FROM_QUORUM) {
@@ -184,39 +188,39 @@ impl Meta {
         }
     }
 
-    /// The id of the cluster, unless the node is to take it from its quorum.
+    /// Returns the cluster ID, or `None` if it has yet to be learned from the quorum.
     #[doc(hidden)]
     #[must_use]
     pub fn known_cluster_id(&self) -> Option<&str> {
         Some(&*self.cluster_id).filter(|id| *id != FROM_QUORUM)
     }
 
-    /// Writes the file into `dir`. After success it is durable; after a crash it is whole or
-    /// absent.
+    /// Writes `meta.properties` into `dir` atomically and durably.
     ///
     /// # Errors
-    /// What the file system says.
+    /// Returns any I/O error.
     pub fn write(&self, dir: &Path, written_at_s: u64) -> io::Result<()> {
         write_durably(dir, FILE_NAME, self.encode(written_at_s).as_bytes())
     }
 }
 
-/// Replaces the file `name` in `dir` durably.
+/// Atomically and durably replaces the file `name` in `dir`.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 pub fn write_durably(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     replace_file(&FileDisk, &dir.join(name), |new| {
         write_synced(&FileDisk, new, content)
     })
 }
 
-/// Makes what was created or renamed in `dir` durable.
+/// Fsyncs `dir`, which makes file creations and renames in it durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     FileDisk.sync_dir(dir)
 }
 
-/// `java.util.Date.toString` in UTC: `Mon Nov 30 16:47:11 UTC 2026`.
+/// Formats a Unix time in UTC like `java.util.Date.toString`, for example
+/// `Mon Nov 30 16:47:11 UTC 2026`.
 #[must_use]
 pub fn java_date(unix_s: u64) -> String {
     let at = i64::try_from(unix_s)
@@ -232,7 +236,7 @@ pub fn java_date(unix_s: u64) -> String {
 mod tests {
     use super::*;
 
-    /// What `kafka-storage format` of Kafka 4.4.0 wrote.
+    /// A `meta.properties` file written by `kafka-storage format` in Kafka 4.4.0.
     const GOLDEN: &str = "#\n#Mon Nov 30 16:47:11 UTC 2026\nnode.id=7\n\
         directory.id=HSf8pubbSH2hrykbyaOraA\nversion=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\n";
     const GOLDEN_TIME: u64 = 1_796_057_231;

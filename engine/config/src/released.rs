@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! Re-exports and deprecated functions that are kept for compatibility with release 0.2.0.
 
 #[doc(hidden)]
 pub use quorate_properties as properties;

@@ -1,4 +1,4 @@
-//! What a configuration file says, and how its faults are told.
+//! Tests of configuration parsing and its error messages.
 
 use super::*;
 use quorate_raft::ReplicaKey;
@@ -17,12 +17,12 @@ fn read(text: &str) -> Result<ServerConfig, ConfigError> {
     ServerConfig::from_text(Path::new("server.properties"), text, "host.example")
 }
 
-/// The minimal file with `lines` after it.
+/// Parses the minimal configuration with `lines` appended.
 fn with(lines: &str) -> Result<ServerConfig, ConfigError> {
     read(&format!("{MINIMAL}{lines}\n"))
 }
 
-/// The minimal file with the line of `key` replaced.
+/// Parses the minimal configuration with the line for `key` replaced by `line`.
 fn replaced(key: &str, line: &str) -> Result<ServerConfig, ConfigError> {
     let is_key = |l: &&str| l.split('=').next() == Some(key);
     assert!(MINIMAL.lines().any(|l| is_key(&l)), "{key}");
@@ -372,7 +372,8 @@ fn progress_timeout_follows_the_fetch_timeout_unless_it_is_set() {
     );
 }
 
-/// As editors save it: with a byte-order mark, in Latin-1, with other line ends.
+/// Covers the encodings that editors produce: byte-order marks, Latin-1, UTF-16 and CRLF line
+/// endings.
 #[test]
 fn a_file_reads_alike_however_it_was_saved() {
     let dir = tempfile::tempdir().unwrap();

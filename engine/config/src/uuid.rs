@@ -1,28 +1,26 @@
-//! Kafka's text form of 16-byte ids: base64url without padding, 22 characters.
-//!
-//! Directory ids, topic ids and random cluster ids are written so (`org.apache.kafka.common.Uuid`).
+//! Kafka's text encoding of 16-byte IDs (`org.apache.kafka.common.Uuid`): 22 characters of unpadded
+//! base64url. It is used for directory IDs, topic IDs and generated cluster IDs.
 
 use quorate_wire::Uuid;
 use std::io;
 
-/// The text of `id`.
+/// Encodes `id` as 22 base64url characters.
 #[must_use]
 pub fn encode(id: [u8; 16]) -> String {
     Uuid(id).to_string()
 }
 
-/// The id that `text` stands for; `None` if it is not 22 characters of base64url without stray
-/// bits.
+/// Decodes an ID. Returns `None` unless `text` is 22 base64url characters with zero trailing bits.
 #[must_use]
 pub fn decode(text: &str) -> Option<[u8; 16]> {
     text.parse().ok().map(|Uuid(id)| id)
 }
 
-/// A new random id (version 4, as Java makes them). Its text never begins with '-', so that it can
-/// be an argument of a command.
+/// Generates a random version 4 UUID, as Java does. Its encoding never starts with `-`, so it is
+/// safe as a command-line argument.
 ///
 /// # Errors
-/// The kernel's random source cannot be read.
+/// Fails if the kernel's random source cannot be read.
 pub fn random() -> io::Result<[u8; 16]> {
     loop {
         let mut id = [0; 16];

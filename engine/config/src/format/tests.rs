@@ -1,4 +1,4 @@
-//! Formatting and its refusals, on real directories.
+//! Tests of formatting and its error cases, on real directories.
 
 use super::*;
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ fn new(result: Result<Formatted, FormatError>) -> Meta {
     }
 }
 
-/// All files below `dir` with their content.
+/// Returns the contents of all files under `dir`, keyed by path.
 fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
@@ -194,7 +194,7 @@ fn cluster_ids_that_would_break_a_line_are_refused() {
     assert!(files(dir.path()).is_empty());
 }
 
-/// What `kafka-storage format --standalone` writes.
+/// The bootstrap snapshot written by `kafka-storage format --standalone`.
 const STANDALONE: &[u8] =
     include_bytes!("../../../../storage/format/testdata/bootstrap-standalone-0-0.checkpoint");
 
@@ -205,13 +205,13 @@ fn directory_that_kafka_formatted_is_taken() {
     let meta = new(format(&config, request(Some(CLUSTER))));
     fs::remove_file(config.topic_dir().join(PARTITION_METADATA)).unwrap();
     refused(check_formatted(&config), &["its log is missing"]);
-    // With static voters the snapshot says nothing of them.
+    // With static voters, the snapshot does not list them.
     let snapshot = config.topic_dir().join(BOOTSTRAP_SNAPSHOT);
     fs::write(&snapshot, b"").unwrap();
     assert_eq!(check_formatted(&config).unwrap(), meta);
     fs::write(&snapshot, STANDALONE).unwrap();
     assert_eq!(check_formatted(&config).unwrap(), meta);
-    // Beside anything else the snapshot is no sign of a new directory.
+    // If other files are present, the snapshot does not indicate a new directory.
     fs::write(&snapshot, b"").unwrap();
     fs::write(config.topic_dir().join("quorum-state"), b"").unwrap();
     refused(check_formatted(&config), &["its log is missing"]);
@@ -227,7 +227,7 @@ fn joining(dir: &Path, node_id: NodeId, servers: &str) -> ServerConfig {
     ServerConfig::from_text(Path::new("server.properties"), &text, "").unwrap()
 }
 
-/// The voters that the log of a formatted directory begins with.
+/// Returns the ID and address of each voter in the bootstrap snapshot.
 fn first_voters(config: &ServerConfig) -> Vec<(NodeId, String)> {
     let snapshot = fs::read(config.topic_dir().join(BOOTSTRAP_SNAPSHOT)).unwrap();
     let mut found = Vec::new();

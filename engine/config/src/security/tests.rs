@@ -1,4 +1,4 @@
-//! Security settings count as they are written, or are refused.
+//! Tests that ineffective security settings produce an error or a warning.
 
 use crate::ServerConfig;
 use quorate_properties::entries;
