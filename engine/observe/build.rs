@@ -1,7 +1,7 @@
-//! Tells the program from which commit it is built, in the variable `QUORATE_BUILT_FROM`.
+//! Passes the commit being built to the crate in the environment variable `QUORATE_BUILT_FROM`.
 //!
-//! The commit comes from `QUORATE_COMMIT`, from a package of cargo, or from this repository. It is
-//! empty if none of them knows it.
+//! The commit is taken from `QUORATE_COMMIT`, from the VCS metadata of a packaged crate, or from
+//! the Git repository, in that order. It is empty if none of them is available.
 
 use std::path::Path;
 use std::process::Command;
@@ -30,7 +30,7 @@ fn from_package() -> Option<String> {
 }
 
 fn from_repository() -> Option<String> {
-    // A copy inside another repository must not take that one's commit.
+    // A copy vendored into another repository must not report that repository's commit.
     if !Path::new("../../.git").exists() {
         return None;
     }

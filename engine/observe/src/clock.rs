@@ -1,17 +1,18 @@
-//! The two clocks. Only loops own one; what they read is handed down as [`Now`].
+//! Access to the real monotonic and wall clocks. Only event loops read them, and pass the readings
+//! down as [`Now`].
 
 use quorate_raft::Instant;
 use quorate_replica::Now;
 use quorate_ring::clocks::{monotonic_ns, wall_ms};
 
-/// The real clocks. Only loops own one.
+/// The real monotonic and wall clocks. Only event loops own an instance.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     zero_ns: u64,
 }
 
 impl Clock {
-    /// A clock whose monotonic zero is now.
+    /// Creates a clock whose monotonic time starts at zero now.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -25,7 +26,7 @@ impl Clock {
         Instant(monotonic_ns().saturating_sub(self.zero_ns))
     }
 
-    /// Reads both clocks.
+    /// Reads the monotonic clock and the wall clock.
     #[must_use]
     pub fn read(&self) -> Now {
         Now {

@@ -1,7 +1,15 @@
-//! What people and programs see of a running node: metrics and the admin listener.
+//! Observability for a running node: metrics, health checks and the admin HTTP listener.
 //!
-//! Loops write to [`metrics`] without locks; the [`observer`] does it for the raft loop. [`admin`]
-//! reads them on a thread of its own and serves pages. Nothing here decides anything.
+//! ```text
+//! event loops --write--> metrics <--read-- admin thread <-- HTTP clients
+//! raft loop   <------ status request ----- admin thread
+//! ```
+//!
+//! The event loops update [`metrics`] without locks, and the raft loop does so through its
+//! [`observer`]. The [`admin`] listener reads them on its own thread, and queries the raft loop for
+//! state that is too expensive to publish continuously.
+//!
+//! An event loop never waits for a reader, and nothing in this crate influences the protocol.
 #![forbid(unsafe_code)]
 
 pub mod admin;

@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! Paths and functions that are kept only for compatibility with release 0.2.0.
 
 use crate::admin::inquiry::Respondent;
 use crate::metrics::Metrics;
@@ -15,7 +15,7 @@ pub mod logging {
     pub use quorate_terminal::logging::*;
 }
 
-#[allow(missing_docs)] // hidden where they are exported
+#[allow(missing_docs)] // the re-exports are doc(hidden)
 pub(crate) mod admin_start {
     use crate::admin::{Admin, Pages};
     use crate::metrics::LogQueue;

@@ -1,9 +1,13 @@
-//! Problems of the quorum that this node notices: one list for the log, `/readyz?verbose`, the
-//! metrics, the status page and `quorate quorum describe`.
+//! The list of operational problems that a node has detected in its quorum. The same list feeds the
+//! log output, `/readyz?verbose`, the metrics, the status page and `quorate quorum describe`.
 //!
-//! Whoever notices a problem reports it, and reports it again as long as it lasts. A new kind needs
-//! a variant of [`ProblemKind`] and a call of [`Problems::report`]; it shows everywhere then. The
-//! list is for what is rare: reporting takes a lock.
+//! The component that detects a problem calls [`Problems::report`], and repeats the call for as
+//! long as the problem lasts. A problem ends when it is resolved explicitly or has not been
+//! reported for 30 seconds. Untrusted peers can trigger some problems at will, so both the list and
+//! its log output are bounded.
+//!
+//! To add a kind of problem, add a variant to [`ProblemKind`] and report it. Reporting takes a
+//! lock, so it is meant for rare events.
 #![forbid(unsafe_code)]
 
 pub mod refused;
@@ -17,36 +21,37 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use throttle::Throttle;
 
-/// A problem that nobody reported for this long is over.
+/// The time after its last report at which a problem expires.
 const OVER_AFTER_MS: u64 = 30_000;
 
-/// How often the log names a problem that lasts.
+/// The interval at which an ongoing problem is logged again.
 const LINE_INTERVAL_MS: u64 = 60_000;
 
-/// Problems of one kind that are kept. Untrusted peers can cause some kinds as often as they like.
+/// The maximum number of stored problems per kind. Untrusted peers can trigger some kinds without
+/// limit.
 const OF_A_KIND_MAX: usize = 32;
 
-/// Lines that all problems together may write in [`LINE_INTERVAL_MS`].
+/// The maximum number of log lines for all problems together per [`LINE_INTERVAL_MS`].
 const LINES_MAX: u32 = 64;
 
-/// What is wrong.
+/// The category of a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProblemKind {
     /// A voter, or a bootstrap server, cannot be found or does not respond.
     Unreachable,
-    /// A process is refused: it uses a voter's id, has another list of voters or another history,
-    /// or its release is too old.
+    /// A peer is refused because it wrongly uses a voter's id, has a different voter list or log
+    /// history, or runs a release that is too old.
     Refused,
     /// Records of the log cannot be read from a node's disk.
     DamagedLog,
-    /// The log will soon have filled a node's disk.
+    /// A node's disk is about to run out of space for the log.
     FillingDisk,
-    /// A node has other users or access rules.
+    /// A node has different users or ACL rules.
     DifferentRights,
 }
 
 impl ProblemKind {
-    /// Its name in the log, in JSON and as a label of metrics.
+    /// Returns the name of this kind as used in logs, JSON and metric labels.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -59,21 +64,22 @@ impl ProblemKind {
     }
 }
 
-/// One problem.
+/// An operational problem that affects one node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
-    /// What is wrong.
+    /// The category of the problem.
     pub kind: ProblemKind,
-    /// The node that it is about. Below 0: a bootstrap server.
+    /// The id of the affected node. Negative for a bootstrap server.
     pub id: NodeId,
-    /// Where that node is, or should be.
+    /// The actual or expected address of the affected node.
     pub address: String,
-    /// The details. The same words as long as the problem is the same, without times or counts.
+    /// A human-readable description. Reports are deduplicated by this text, so it must not contain
+    /// changing times or counts.
     pub text: String,
 }
 
 impl Problem {
-    /// A problem with node `id` at `address`.
+    /// Creates a problem that concerns node `id` at `address`.
     #[doc(hidden)]
     pub fn new(kind: ProblemKind, id: NodeId, address: impl ToString, text: impl ToString) -> Self {
         let (address, text) = (address.to_string(), text.to_string());
@@ -108,7 +114,7 @@ impl From<&Problem> for DescribedProblem {
     }
 }
 
-/// The line that people read, here and at the other end of a connection.
+/// Formats a local or remotely reported problem as one human-readable line.
 #[must_use]
 pub fn describe(kind: &str, id: NodeId, address: &str, text: &str) -> String {
     let who = match id {
@@ -130,7 +136,7 @@ struct List {
     lines: Throttle,
 }
 
-/// The list. All clones are the same list.
+/// A shared handle to a node's list of problems. Clones refer to the same list.
 #[derive(Clone)]
 pub struct Problems(Arc<Mutex<List>>);
 
@@ -144,7 +150,7 @@ impl Default for Problems {
 }
 
 impl Problems {
-    /// Takes note of a problem, and warns in the log if it did not lately.
+    /// Records or refreshes a problem, and logs a rate-limited warning.
     pub fn report(&self, now: Instant, problem: Problem) {
         let mut list = self.lock();
         let list = &mut *list;
@@ -169,7 +175,7 @@ impl Problems {
         }
     }
 
-    /// A node has no problem of this kind any more.
+    /// Marks all problems of the given kind for node `id` as resolved.
     pub fn resolve(&self, kind: ProblemKind, id: NodeId) {
         for entry in &mut self.lock().entries {
             let is_it = entry.problem.kind == kind && entry.problem.id == id;
@@ -179,7 +185,8 @@ impl Problems {
         }
     }
 
-    /// The problems that last, in order. Of one node at one address the latest of each kind.
+    /// Returns the active problems in sorted order, keeping only the latest for each combination of
+    /// kind, node and address.
     #[must_use]
     pub fn current(&self, now: Instant) -> Vec<Problem> {
         let mut list = self.lock();
@@ -202,7 +209,7 @@ impl Problems {
 }
 
 impl List {
-    /// Forgets the oldest problem of a kind that has too many.
+    /// Evicts the least recently reported problem of `kind` if that kind is at its limit.
     fn make_room(&mut self, kind: ProblemKind) {
         let of_kind = || {
             (0..)

@@ -1,4 +1,4 @@
-//! What is said of processes that this node refuses, in the log and to the operator.
+//! Operator-facing descriptions of peers that this node refuses because of their identity.
 
 use crate::{Problem, ProblemKind};
 use quorate_raft::{DirectoryId, Endpoint, NodeId, RefusalReason, RefusedPeer, VoterSet};
@@ -20,7 +20,7 @@ fn ids(voters: &VoterSet) -> Vec<NodeId> {
     voters.voters().iter().map(|voter| voter.key.id).collect()
 }
 
-/// The problem that a refused process is. `voters`: this node's.
+/// Converts a refused peer into a problem. `voters` is the local node's voter set.
 #[must_use]
 pub fn problem(refused: &RefusedPeer, voters: &VoterSet) -> Problem {
     Problem::new(
@@ -31,7 +31,7 @@ pub fn problem(refused: &RefusedPeer, voters: &VoterSet) -> Problem {
     )
 }
 
-/// Why a process is refused, with both processes and what to do.
+/// Explains why a peer is refused, which processes are involved, and what the operator should do.
 fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
     let id = refused.replica.id;
     let its_directory = directory(refused.replica.directory_id);

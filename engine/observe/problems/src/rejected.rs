@@ -1,4 +1,5 @@
-//! The problems of processes with another history or name, or with a release that is too old.
+//! Operator-facing descriptions of peers with a different log history, a different quorum name or
+//! an outdated release.
 
 use crate::refused::address;
 use crate::{Problem, ProblemKind};
@@ -8,7 +9,7 @@ const ADVICE: &str = "Both logs stay as they are. Find out which one has your re
                       nodes of the other one, and format them as new nodes (see \"Two \
                       histories\" in docs/repair.md)";
 
-/// The name of a history, as operators see it.
+/// Formats a log history id for messages to the operator.
 #[must_use]
 pub fn history_name(history: HistoryId) -> String {
     match history {
@@ -18,7 +19,7 @@ pub fn history_name(history: HistoryId) -> String {
     }
 }
 
-/// The problem that a rejected process is.
+/// Converts a peer that was rejected for its log history, quorum name or release into a problem.
 #[must_use]
 pub fn problem(rejected: &Rejected) -> Problem {
     let text = match rejected.mismatch {

@@ -1,17 +1,16 @@
-//! Prometheus' text format, version 0.0.4: families of samples with help and type.
-//!
-//! Pure text. What is exposed is `prometheus`'s matter.
+//! A writer for the Prometheus text exposition format, version 0.0.4. The `prometheus` module
+//! defines which metrics are exposed.
 
 use crate::metrics::{Counts, Histogram, NamedCounters};
 use std::fmt::{Display, Write as _};
 
-/// A page of metrics in the making.
+/// A builder for the body of a metrics response.
 #[derive(Debug, Default)]
 pub(super) struct Exposition {
     text: String,
 }
 
-/// What a family is.
+/// The type of a metric family.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Counter,
@@ -19,11 +18,11 @@ pub(super) enum Kind {
     Histogram,
 }
 
-/// Labels of a sample: names that need no escaping, values that may.
+/// The labels of a sample as name-value pairs. Values are escaped, but names are not.
 pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Exposition {
-    /// Begins a family; its samples follow.
+    /// Writes the `HELP` and `TYPE` lines that start a metric family.
     pub(super) fn family(&mut self, name: &str, kind: Kind, help: &str) {
         let kind = match kind {
             Kind::Counter => "counter",
@@ -33,7 +32,7 @@ impl Exposition {
         writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("it is a String");
     }
 
-    /// A sample of the family begun last.
+    /// Writes one sample of the current family.
     pub(super) fn sample(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
         self.text.push_str(name);
         for (index, (label, value)) in labels.iter().enumerate() {
@@ -48,13 +47,14 @@ impl Exposition {
         writeln!(self.text, " {value}").expect("it is a String");
     }
 
-    /// A family of one sample without labels.
+    /// Writes a family with a single unlabelled sample.
     pub(super) fn one(&mut self, name: &str, kind: Kind, help: &str, value: impl Display) {
         self.family(name, kind, help);
         self.sample(name, &[], value);
     }
 
-    /// Counts by name, as samples with one more label.
+    /// Writes one sample per counter, with the counter's name as the value of the extra label
+    /// `label`.
     pub(super) fn named(
         &mut self,
         name: &str,
@@ -68,7 +68,7 @@ impl Exposition {
         }
     }
 
-    /// A histogram of the family begun last.
+    /// Writes the buckets, sum and count of a histogram in the current family.
     pub(super) fn histogram(
         &mut self,
         name: &str,
@@ -90,29 +90,28 @@ impl Exposition {
         self.sample(&format!("{name}_count"), labels, all);
     }
 
-    /// The page.
     pub(super) fn into_text(self) -> String {
         self.text
     }
 }
 
-/// Which buckets of a histogram are shown, and in which unit.
+/// The bucket bounds and the unit with which a histogram is exposed.
 ///
-/// The bounds are powers of two and the middles between them, since those are exact in the
-/// histograms (see [`Counts::at_most`]). A bucket includes its bound, as in Prometheus.
+/// The bounds are powers of two and optionally their midpoints, because the counts for those are
+/// exact (see [`Counts::at_most`]). As in Prometheus, a bucket includes its upper bound.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scale {
-    /// The least bound is 2 to this.
+    /// The base-2 logarithm of the lowest bucket bound.
     pub first_bit: u32,
-    /// The greatest bound.
+    /// The base-2 logarithm of the highest bucket bound.
     pub last_bit: u32,
-    /// What a value is to be divided by.
+    /// The divisor that converts recorded values to the exposed unit.
     pub divisor: u32,
-    /// Whether the middles are shown.
+    /// Whether the midpoints between powers of two are also bucket bounds.
     pub halves: bool,
 }
 
-/// Times in ns, from 16 us to 17 s, shown in seconds.
+/// Buckets for durations from 16 µs to 17 s, recorded in ns and exposed in seconds.
 pub(super) const SECONDS: Scale = Scale {
     first_bit: 14,
     last_bit: 34,
@@ -120,7 +119,7 @@ pub(super) const SECONDS: Scale = Scale {
     halves: true,
 };
 
-/// Sizes from 64 bytes to 16 MiB.
+/// Buckets for sizes from 64 bytes to 16 MiB.
 pub(super) const BYTES: Scale = Scale {
     first_bit: 6,
     last_bit: 24,
@@ -128,7 +127,7 @@ pub(super) const BYTES: Scale = Scale {
     halves: false,
 };
 
-/// Numbers from 1 to 16,384.
+/// Buckets for counts from 1 to 16,384.
 pub(super) const NUMBERS: Scale = Scale {
     first_bit: 0,
     last_bit: 14,
@@ -145,7 +144,7 @@ impl Scale {
         })
     }
 
-    #[allow(clippy::cast_precision_loss)] // for people
+    #[allow(clippy::cast_precision_loss)] // only used for display
     fn show(self, value: u64) -> String {
         match self.divisor {
             1 => value.to_string(),

@@ -1,4 +1,4 @@
-//! Consumer groups for the metrics and the status page: their lag, and the space that they take.
+//! Reports the lag and the storage use of consumer groups in the metrics and on the status page.
 
 use super::exposition::{Exposition, Kind};
 use quorate_replica::replica::GroupReport;
@@ -6,10 +6,10 @@ use quorate_storage::{GroupMembers, GroupOffsets};
 use serde::Serialize;
 use std::cmp::Reverse;
 
-/// Groups that are shown: those that have committed last.
+/// The maximum number of consumer groups to report. Those with the most recent commits are chosen.
 const SHOWN_MAX: usize = 1000;
 
-/// From so many percent of a bound on, the status page warns.
+/// The percentage of a storage limit at which the status page shows a warning.
 const WARNING_PERCENT: u64 = 90;
 
 #[derive(Debug, Serialize)]
@@ -20,17 +20,18 @@ pub(super) struct Group<'a> {
     committed_ms: i64,
 }
 
-/// The part of the status that is about groups.
+/// The consumer group section of `/api/status`.
 #[derive(Debug, Serialize)]
 pub(super) struct Groups<'a> {
-    /// Groups with a committed offset.
+    /// The number of groups with a committed offset.
     count: usize,
-    /// Empty unless this node leads.
+    /// The offsets and lag of the most recently active groups. Empty unless this node leads.
     shown: Vec<Group<'a>>,
     warnings: Vec<String>,
 }
 
-/// A space that groups take: its label, its bytes, its bound, and what happens when it is full.
+/// A storage quota for consumer groups: its label, the bytes used, the limit, and the consequence
+/// of reaching the limit.
 type Space = (&'static str, u64, Option<u64>, &'static str);
 
 fn spaces(report: &GroupReport) -> [Space; 3] {

@@ -1,7 +1,7 @@
-//! The last minutes, second by second, for the page's plots.
+//! Per-second samples of the last five minutes, for the charts on the status page.
 //!
-//! The admin thread takes a sample each second from what the loops count anyway; they notice
-//! nothing of it.
+//! The admin thread derives the samples from existing metrics, so they cost the event loops
+//! nothing.
 
 use crate::metrics::{Counts, Metrics};
 use serde::Serialize;
@@ -11,33 +11,33 @@ use std::time::Duration;
 /// How often a sample is taken.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Samples that are kept: five minutes.
+/// The number of samples to retain, which covers five minutes.
 const SAMPLES_MAX: usize = 300;
 
-/// One second.
+/// The node's activity during one second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Sample {
-    /// Ascending by 1.
+    /// The sequence number of the sample.
     pub number: u64,
-    /// Its end, in ms since 1970.
+    /// The end of the sampled interval, in ms since the Unix epoch.
     pub at_ms: i64,
     /// Batches that this node committed as leader.
     pub commits: u64,
-    /// Their latency from append to commit, at the median, in us; `None` without any.
+    /// The median latency from append to commit, or `None` if nothing was committed.
     pub commit_p50_us: Option<u64>,
-    /// The same for the 99th percentile.
+    /// The 99th percentile of the latency from append to commit.
     pub commit_p99_us: Option<u64>,
-    /// Records that became known to be committed, whoever leads.
+    /// The number of records by which the high watermark advanced, in any role.
     pub records: u64,
-    /// Groups that this node flushed.
+    /// The number of write groups that this node flushed.
     pub flushes: u64,
-    /// How long the flush took, at the median, in us.
+    /// The median flush latency.
     pub flush_p50_us: Option<u64>,
-    /// The same for the 99th percentile.
+    /// The 99th percentile of the flush latency.
     pub flush_p99_us: Option<u64>,
 }
 
-/// The samples, and what the next one is compared with.
+/// The recent samples, and the previous metric readings from which the next deltas are computed.
 #[derive(Debug, Default)]
 pub(super) struct History {
     samples: VecDeque<Sample>,
@@ -48,7 +48,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Takes a sample.
+    /// Appends a sample of the activity since the previous call.
     pub(super) fn take(&mut self, wall_ms: i64, metrics: &Metrics) {
         let commits = metrics.commits.commit.read();
         let flushes = metrics.log.flush.read();
@@ -70,7 +70,8 @@ impl History {
             flush_p99_us: us(&new_flushes, 990),
         };
         self.next += 1;
-        // Unknown for a moment, after an election: what was committed meanwhile counts later.
+        // The high watermark is briefly unknown after an election. Keep the old value, so that
+        // those commits count in a later sample.
         self.high_watermark = known.or(self.high_watermark);
         (self.commits, self.flushes) = (commits, flushes);
         if self.samples.len() == SAMPLES_MAX {
@@ -79,7 +80,7 @@ impl History {
         self.samples.push_back(sample);
     }
 
-    /// The samples from number `from` on.
+    /// Returns the samples with a sequence number of at least `from`.
     pub(super) fn from(&self, from: u64) -> Vec<Sample> {
         let all = self.samples.iter();
         all.filter(|sample| sample.number >= from)

@@ -1,43 +1,42 @@
-//! Just enough of HTTP/1.1: one GET or HEAD request in, one response out, then the connection ends.
-//!
-//! Pure: bytes to a request, a response to bytes. Bodies of requests are not read.
+//! A minimal HTTP/1.1 codec for one GET or HEAD request per connection. It performs no I/O and
+//! ignores request bodies.
 
 use std::fmt::Write as _;
 
-/// A request line and headers longer than this are refused.
+/// The maximum combined size of the request line and the headers.
 pub(super) const HEAD_BYTES_MAX: usize = 8 * 1024;
 
-/// More headers than this are refused.
+/// The maximum number of headers in a request.
 const HEADERS_MAX: usize = 64;
 
-/// What the bytes of a connection are so far.
+/// The result of parsing the bytes received so far.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Parsed {
-    /// No whole request yet.
+    /// The request is incomplete.
     Partial,
-    /// One that is to get a response.
+    /// A complete and valid GET or HEAD request.
     Get(Request),
-    /// Refused, with this response.
+    /// An invalid or unsupported request, with the error response to send.
     Refused(Response),
 }
 
-/// A GET request, or a HEAD request for the same without the body.
+/// A parsed GET or HEAD request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Request {
-    /// Without the query.
+    /// The request path, without the query string.
     pub path: String,
-    /// What stands behind the question mark, as it is; empty without one.
+    /// The raw query string, which is empty if there is none.
     pub query: String,
     pub is_head: bool,
 }
 
 impl Request {
-    /// Whether the query has this name, with whatever value.
+    /// Returns whether the query string has a parameter called `name`.
     pub(super) fn has(&self, name: &str) -> bool {
         self.value(name).is_some()
     }
 
-    /// The value of this name in the query.
+    /// Returns the value of the query parameter `name`.
     pub(super) fn value(&self, name: &str) -> Option<&str> {
         self.query.split('&').find_map(|item| {
             let (key, value) = item.split_once('=').unwrap_or((item, ""));
@@ -46,7 +45,6 @@ impl Request {
     }
 }
 
-/// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Response {
     pub status: u16,
@@ -57,11 +55,11 @@ pub(super) struct Response {
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 pub(super) const JSON: &str = "application/json";
-/// Prometheus' text format.
+/// The content type of the Prometheus text format.
 pub(super) const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 impl Response {
-    /// A response in words.
+    /// Creates a plain-text response.
     pub(super) fn text(status: u16, body: impl Into<String>) -> Self {
         Self::new(status, TEXT, body)
     }
@@ -75,8 +73,8 @@ impl Response {
         }
     }
 
-    /// The bytes to send, without the body for a HEAD request. The page may use what stands in it
-    /// and ask this listener, nothing else.
+    /// Serializes the response, omitting the body for a HEAD request. The content security policy
+    /// allows only inline resources and requests to this listener.
     pub(super) fn into_bytes(self, is_head: bool) -> Vec<u8> {
         let mut head = String::with_capacity(512 + self.body.len());
         let allow = if self.status == 405 {
@@ -116,7 +114,7 @@ fn reason(status: u16) -> &'static str {
     }
 }
 
-/// Reads what a connection has sent so far.
+/// Parses the bytes that a connection has received so far.
 pub(super) fn parse(bytes: &[u8]) -> Parsed {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);

@@ -1,7 +1,7 @@
-//! What the leader says of the quorum, for the page of a node that does not lead.
+//! The leader's view of the quorum, for the status page of a follower.
 //!
-//! Only leaders know how far everybody is. The raft loop asks the leader while somebody looks at
-//! the page. The page gets the last response, and waits for nothing.
+//! Only the leader knows the progress of all replicas, so the raft loop queries it while the status
+//! page is open. The page uses the latest response and never waits for a new one.
 
 use super::inquiry::{LeaderView, NodeStatus};
 use super::status::{Replica, endpoint_of};
@@ -10,10 +10,11 @@ use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribedProblem, DescribedReplica,
 };
 
-/// A response that is older is not shown.
+/// The age after which the leader's response is no longer shown.
 const OLD_AFTER_MS: u64 = 5_000;
 
-/// The replicas and the problems as the leader of `status` sees them, if it has said so lately.
+/// Returns the replicas and problems that the leader reported, provided that the report is recent
+/// and from the current leader.
 pub(super) fn view(
     status: &NodeStatus,
     (at, said): &LeaderView,
@@ -24,8 +25,8 @@ pub(super) fn view(
         .then(|| (replicas_of(status, said), said.problems.clone()))
 }
 
-/// The leader's response as the page shows it. Its clock need not be this node's: spans are taken
-/// against the leader's own last fetch, which is the moment of its response.
+/// Converts the leader's response into rows for the status page. The clocks may differ, so ages are
+/// relative to the leader's own last fetch timestamp, which is the time of its response.
 fn replicas_of(status: &NodeStatus, partition: &DescribeQuorumPartitionResponse) -> Vec<Replica> {
     let voters = partition.current_voters.iter();
     let leader = voters

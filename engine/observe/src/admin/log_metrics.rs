@@ -1,4 +1,4 @@
-//! What /metrics shows of the log: its size, its snapshots, its writes.
+//! The Prometheus metrics for the log's size, keys, snapshots and writes.
 
 use super::FileSystemFacts;
 use super::exposition::{BYTES, Exposition, Kind, NUMBERS, SECONDS};

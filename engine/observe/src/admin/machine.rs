@@ -1,10 +1,11 @@
-//! The check and the metrics of an embedded state machine.
+//! The readiness check and the metrics of an embedded state machine.
 
 use super::exposition::{Exposition, Kind};
 use super::health::Check;
 use quorate_replica::replica::MachineReport;
 
-/// States that differ make no node useless, since no node is known to be wrong.
+/// Checks that the state machine has caught up. Divergence between voters is reported but does not
+/// fail the check, because it is unknown which node is wrong.
 pub(super) fn check(report: MachineReport) -> Check {
     let MachineReport {
         name,

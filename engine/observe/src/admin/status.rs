@@ -1,7 +1,7 @@
-//! /api/status: what the page shows, as JSON. Scripts may use it as well.
+//! The JSON body of `/api/status`, used by the status page and available to scripts.
 //!
-//! Pure: a state in, a value out. Times are ms since 1970 where they end in `_ms`, and spans where
-//! they end in `_ms_ago`.
+//! This module only converts data and performs no I/O. Fields ending in `_ms` are timestamps in ms
+//! since the Unix epoch, and fields ending in `_ms_ago` are ages.
 
 use super::Facts;
 use super::health::Check;
@@ -11,7 +11,7 @@ use quorate_raft::{Instant, NodeId, ReplicaDescription, Role};
 use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
 
-/// The whole response.
+/// The response body of `/api/status`.
 #[derive(Debug, Serialize)]
 pub(super) struct Status<'a> {
     pub version: &'static str,
@@ -21,7 +21,7 @@ pub(super) struct Status<'a> {
     pub checks: Vec<Check>,
     /// Problems of the quorum that this node or its leader has noticed.
     pub problems: Vec<ShownProblem>,
-    /// Absent until the raft loop has responded for the first time.
+    /// The state of the quorum, or `None` until the raft loop has responded for the first time.
     pub quorum: Option<Quorum>,
     pub groups: super::groups::Groups<'a>,
 }
@@ -56,7 +56,7 @@ impl From<DescribedProblem> for ShownProblem {
     }
 }
 
-/// Own problems and the leader's, each once.
+/// Merges the local problems with the leader's, sorted and deduplicated.
 pub(super) fn problems(
     own: &[problems::Problem],
     of_leader: Vec<DescribedProblem>,
@@ -71,42 +71,43 @@ pub(super) fn problems(
 /// The quorum as this node sees it.
 #[derive(Debug, Serialize)]
 pub(super) struct Quorum {
-    /// This node's state.
+    /// This node's Raft role.
     pub role: &'static str,
     pub is_voter: bool,
     pub epoch: i32,
-    /// -1: unknown.
+    /// The leader's id, or -1 if unknown.
     pub leader_id: NodeId,
-    /// Exclusive; -1: unknown.
+    /// The high watermark (exclusive), or -1 if unknown.
     pub high_watermark: i64,
     pub log_start_offset: i64,
     pub log_end_offset: i64,
     pub flushed_offset: i64,
     pub log: Log,
-    /// When this node's state last changed, and why.
+    /// The time of this node's last Raft state transition.
     pub changed_ms: i64,
     pub changed_reason: &'static str,
-    /// Whether `replicas` is what a leader knows; otherwise it is little more than who votes.
+    /// Whether `replicas` comes from the leader. Otherwise it has only the voter list and this
+    /// node's own progress.
     pub is_leaders_view: bool,
     pub replicas: Vec<Replica>,
-    /// The voters at the end of a reassignment; empty if there is none.
+    /// The target voters of an ongoing reassignment, or empty if there is none.
     pub target_voters: Vec<NodeId>,
 }
 
-/// How large the log is, and how much of it is kept.
+/// The log's size, cleanup policy and snapshot state.
 #[derive(Debug, Serialize)]
 pub(super) struct Log {
     pub cleanup_policy: String,
     pub bytes: u64,
-    /// Of the newest snapshot; 0 if there is none.
+    /// The size of the newest snapshot, or 0 if there is none.
     pub snapshot_bytes: u64,
-    /// Exclusive; -1: there is none.
+    /// The end offset of the newest snapshot (exclusive), or -1 if there is none.
     pub snapshot_end_offset: i64,
-    /// -1: unknown.
+    /// The creation time of the newest snapshot, or -1 if unknown.
     pub snapshot_made_ms: i64,
-    /// How far the one is that is being made.
+    /// The progress of the snapshot being created, if any.
     pub making_snapshot_percent: Option<u64>,
-    /// Bytes that are here of a snapshot that is loaded.
+    /// The bytes received so far of a snapshot being downloaded from the leader.
     pub loaded_snapshot_bytes: Option<u64>,
 }
 
@@ -125,16 +126,16 @@ impl Log {
     }
 }
 
-/// A voter or an observer.
+/// The replication status of a voter or an observer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Replica {
     pub id: NodeId,
     pub is_voter: bool,
     pub is_leader: bool,
-    /// Its controller endpoint; empty if unknown.
+    /// The replica's controller endpoint, or empty if unknown.
     pub endpoint: String,
     pub log_end_offset: Option<i64>,
-    /// Records behind the leader's log end.
+    /// The number of records by which the replica trails the leader.
     pub lag: Option<i64>,
     pub last_fetch_ms_ago: Option<u64>,
     pub last_caught_up_ms_ago: Option<u64>,
@@ -152,7 +153,8 @@ pub(super) fn role_name(role: Role) -> &'static str {
 }
 
 impl Quorum {
-    /// From the state that the raft loop told, and what the leader says if this node is not it.
+    /// Builds the quorum status from the local status and, on a follower, the replicas that the
+    /// leader reported.
     pub(super) fn of(facts: &Facts, status: &NodeStatus, of_leader: Option<Vec<Replica>>) -> Self {
         let led = status.leader.leader_id;
         let is_leaders_view = status.quorum.is_some() || of_leader.is_some();
@@ -186,7 +188,7 @@ impl Quorum {
     }
 }
 
-/// The controller endpoint of a voter.
+/// Returns the controller endpoint of a voter, or an empty string if it is unknown.
 pub(super) fn endpoint_of(status: &NodeStatus, id: NodeId) -> String {
     let voter = status.voters.get(id).filter(|it| it.endpoint.is_known());
     voter.map_or_else(String::new, |voter| voter.endpoint.to_string())
@@ -208,7 +210,8 @@ fn described(status: &NodeStatus, replica: &ReplicaDescription, is_voter: bool) 
     }
 }
 
-/// What a node that does not lead knows: who votes, and how far it is itself.
+/// Lists the replicas when the leader's view is unavailable: the voters and this node, with
+/// progress only for this node.
 fn configured(facts: &Facts, status: &NodeStatus) -> Vec<Replica> {
     let replica = |id: NodeId, is_voter: bool| {
         let is_own = id == facts.node_id;

@@ -1,9 +1,9 @@
-//! What /metrics shows of the connections between nodes.
+//! The Prometheus metrics for traffic between nodes.
 
 use super::exposition::{Exposition, Kind};
 use quorate_net::peers::Traffic;
 
-/// Kafka's group raft-channel-metrics, and the bytes of all peers.
+/// Writes Kafka's `raft-channel-metrics` group and the total bytes exchanged with peers.
 pub(super) fn write_channel(page: &mut Exposition, traffic: &Traffic) {
     for (name, what, total) in [
         ("incoming_byte", "Bytes received", &traffic.received_bytes),

@@ -1,57 +1,57 @@
-//! The smallest metrics: a number that one thread writes and any thread reads.
+//! Counters and gauges that one thread writes and any thread reads.
 //!
-//! A write is a relaxed load and a relaxed store, no locked instruction: each cell has exactly one
-//! writer, the loop that owns it. A second writer would lose counts, and nothing else. Readers may
-//! see two cells of the same moment a turn apart; what is made of them is for people.
+//! Each cell has exactly one writer, so an update is a relaxed load and a relaxed store, without a
+//! locked instruction. A second writer would only cause lost counts. A reader may see two cells
+//! from different loop iterations, which is acceptable for monitoring.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-/// Counts up from 0.
+/// A single-writer counter that starts at 0.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds `count`.
+    /// Adds `count` to the counter.
     pub fn add(&self, count: u64) {
         let sum = self.get().wrapping_add(count);
         self.0.store(sum, Ordering::Relaxed);
     }
 
-    /// Takes over a total that its owner counts elsewhere.
+    /// Sets the counter to a total that is maintained elsewhere.
     pub fn set(&self, total: u64) {
         self.0.store(total, Ordering::Relaxed);
     }
 
-    /// Raises it to `value` if that is more.
+    /// Sets the counter to `value` if that is greater than the current value.
     pub fn raise(&self, value: u64) {
         if value > self.get() {
             self.set(value);
         }
     }
 
-    /// The count.
+    /// Returns the current value.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// A number that goes up and down.
+/// A single-writer value that can go up and down.
 #[derive(Debug, Default)]
 pub struct Gauge(AtomicI64);
 
 impl Gauge {
-    /// Sets it.
+    /// Sets the gauge to `value`.
     pub fn set(&self, value: i64) {
         self.0.store(value, Ordering::Relaxed);
     }
 
-    /// Sets it to a length or size.
+    /// Sets the gauge to a length or size, saturating at `i64::MAX`.
     pub fn set_size(&self, size: usize) {
         self.set(i64::try_from(size).unwrap_or(i64::MAX));
     }
 
-    /// The number.
+    /// Returns the current value.
     #[must_use]
     pub fn get(&self) -> i64 {
         self.0.load(Ordering::Relaxed)

@@ -1,21 +1,23 @@
-//! Histograms: how often which value, in buckets an eighth of their value wide.
+//! Log-linear histograms with eight buckets per power of two, for a relative error of at most 12.5
+//! %.
 //!
-//! Written by one thread without a locked instruction, as cells are. A bucket is found by its bits,
-//! so that recording costs the same few instructions whatever the value.
+//! Each histogram has a single writer and uses no locked instructions. The bucket is computed from
+//! the value's leading bits, so recording takes the same few instructions for any value.
 
 use super::cell::Counter;
 
-/// Buckets per doubling, as a power of two: 8.
+/// The base-2 logarithm of the number of buckets per power of two.
 const STEP_BITS: u32 = 3;
 const STEPS: u64 = 1 << STEP_BITS;
-/// Values of 2^40 (18 minutes in ns, a TiB in bytes) and more share the last bucket.
+/// The number of powers of two covered. Values of 2^40 (18 minutes in ns, or 1 TiB) and above share
+/// the last bucket.
 const OCTAVES: u32 = 40;
 const BUCKETS: usize = ((OCTAVES - STEP_BITS + 1) * STEPS as u32) as usize;
 
-/// How often which value came.
+/// A single-writer histogram with log-linear buckets.
 #[derive(Debug)]
 pub struct Histogram {
-    /// See [`place_of`].
+    /// Two counters per bucket, indexed by [`place_of`].
     buckets: [Counter; 2 * BUCKETS],
     sum: Counter,
 }
@@ -29,7 +31,7 @@ impl Default for Histogram {
     }
 }
 
-/// The bucket of a value.
+/// Returns the index of the bucket that contains `value`.
 fn bucket_of(value: u64) -> usize {
     let bits = u64::BITS - value.leading_zeros();
     let bucket = match bits.checked_sub(STEP_BITS + 1) {
@@ -39,21 +41,23 @@ fn bucket_of(value: u64) -> usize {
     usize::try_from(bucket).map_or(BUCKETS - 1, |bucket| bucket.min(BUCKETS - 1))
 }
 
-/// The counter of a value. Each bucket has two: one for its least value, and one for all others.
-/// Counts and sizes often equal a bound, so "below" and "at most" differ for them.
+/// Returns the index of the counter for `value`.
+///
+/// Each bucket has one counter for its lowest value and one for the rest. Counts and sizes often
+/// equal a bucket bound, and this keeps both "below" and "at most" exact for them.
 fn place_of(value: u64) -> usize {
     let is_least = value.leading_zeros() + value.trailing_zeros() + STEP_BITS + 1 >= u64::BITS;
     2 * bucket_of(value) + usize::from(!is_least || value >> OCTAVES > 0)
 }
 
-/// A value that no value of the counter at `place` is above.
+/// Returns an upper bound for the values in the counter at index `place`.
 fn limit_of(place: usize) -> u64 {
     place
         .checked_sub(1)
         .map_or(0, |before| bound_of(before / 2))
 }
 
-/// The least value that is above all values of `bucket`.
+/// Returns the exclusive upper bound of `bucket`.
 fn bound_of(bucket: usize) -> u64 {
     let bucket = bucket as u64 + 1;
     match (bucket / STEPS).checked_sub(1) {
@@ -63,18 +67,18 @@ fn bound_of(bucket: usize) -> u64 {
 }
 
 impl Histogram {
-    /// Counts a value.
+    /// Records one value.
     pub fn record(&self, value: u64) {
         self.record_many(value, 1);
     }
 
-    /// Counts a value `count` times.
+    /// Records `count` occurrences of `value`.
     pub fn record_many(&self, value: u64, count: u64) {
         self.buckets[place_of(value)].add(count);
         self.sum.add(value.saturating_mul(count));
     }
 
-    /// What was counted so far.
+    /// Returns a snapshot of the histogram.
     #[must_use]
     pub fn read(&self) -> Counts {
         Counts {
@@ -84,7 +88,7 @@ impl Histogram {
     }
 }
 
-/// A histogram as it was at one moment, or the difference of two.
+/// A snapshot of a histogram, or the difference between two snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     buckets: Vec<u64>,
@@ -92,19 +96,19 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// How many values.
+    /// Returns the number of recorded values.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// Their sum.
+    /// Returns the sum of the recorded values.
     #[must_use]
     pub fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// What came since `earlier`.
+    /// Returns the counts of the values recorded since the snapshot `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         let old = earlier.buckets.iter().copied().chain(std::iter::repeat(0));
@@ -115,21 +119,22 @@ impl Counts {
         }
     }
 
-    /// How many values are below `bound`, which is exact for powers of two, and for these and their
-    /// halves together.
+    /// Returns the number of values less than `bound`. Exact if `bound` is a power of two or 1.5
+    /// times one.
     #[must_use]
     pub fn below(&self, bound: u64) -> u64 {
         self.buckets.iter().take(2 * bucket_of(bound)).sum()
     }
 
-    /// How many values are not above `bound`. It is exact for the same bounds as [`Self::below`].
+    /// Returns the number of values less than or equal to `bound`. Exact for the same bounds as
+    /// [`Self::below`].
     #[must_use]
     pub fn at_most(&self, bound: u64) -> u64 {
         self.buckets.iter().take(2 * bucket_of(bound) + 1).sum()
     }
 
-    /// The value that a share of `per_mille` is not above, too high by an eighth at most; `None`
-    /// without values.
+    /// Returns the `per_mille / 1000` quantile, overestimated by at most 12.5 %, or `None` if there
+    /// are no values.
     #[must_use]
     pub fn quantile(&self, per_mille: u64) -> Option<u64> {
         let count = self.count();

@@ -1,15 +1,16 @@
-//! Counters by a name that is known only when it comes, such as the reason of a state change.
+//! Counters keyed by a name that is registered on first use, such as the reason for a state
+//! transition.
 //!
-//! The names are the program's own words (`'static`), so there are few; the table holds so many and
-//! no more. One thread writes; nothing is allocated or locked.
+//! The names are `'static` strings, so a small fixed-size table suffices. There is a single writer,
+//! and no allocation or locking.
 
 use super::cell::Counter;
 use std::sync::OnceLock;
 
-/// More names than this are counted together, as "other".
+/// The maximum number of distinct names. Further names are counted together as "other".
 const NAMES_MAX: usize = 32;
 
-/// Counts by name.
+/// A bounded table of counters, keyed by name.
 #[derive(Debug, Default)]
 pub struct NamedCounters {
     slots: [(OnceLock<&'static str>, Counter); NAMES_MAX],
@@ -17,16 +18,16 @@ pub struct NamedCounters {
 }
 
 impl NamedCounters {
-    /// Adds 1 to `name`.
+    /// Increments the counter for `name`.
     pub fn count(&self, name: &'static str) {
         let slot = self.slots.iter().find(|(taken, _)| {
-            // Made now if the slot is free.
+            // Claim the slot if it is free.
             *taken.get_or_init(|| name) == name
         });
         slot.map_or(&self.other, |(_, counter)| counter).add(1);
     }
 
-    /// Names and counts, in the order in which they first came.
+    /// Returns the names and their counts, in order of first use.
     pub fn read(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let named = self.slots.iter().map_while(|(name, counter)| {
             let name = *name.get()?;

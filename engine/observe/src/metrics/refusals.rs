@@ -1,19 +1,20 @@
-//! Refused requests, by error code.
+//! Counts error responses by error code.
 //!
-//! A response may carry an error per partition; the first one counts. Retriable errors are counted
-//! as well: a wave of NOT_LEADER_OR_FOLLOWER is how a change of the leader looks from here.
+//! A response can carry one error per partition, and only the first is counted. Retriable errors
+//! are included, because a burst of `NOT_LEADER_OR_FOLLOWER` is how a leader change shows up.
 
 use super::cell::Counter;
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiResponse;
 
-/// Kafka's codes end at about 133; higher ones share the last place.
+/// The number of counters. Kafka's error codes end at about 133, and out-of-range codes share the
+/// last counter.
 const CODES: usize = 160;
 
-/// Counts by error code.
+/// The number of error responses for each Kafka error code.
 #[derive(Debug)]
 pub struct Refusals {
-    /// By code, from -1 on.
+    /// The counters, indexed by error code plus one, because the codes start at -1.
     by_code: [Counter; CODES],
 }
 
@@ -26,7 +27,7 @@ impl Default for Refusals {
 }
 
 impl Refusals {
-    /// Counts a response with this error, if it is one.
+    /// Counts a response with the given error code, unless it is `NONE`.
     pub fn count(&self, error: ErrorCode) {
         if !error.is_none() {
             let place = usize::try_from(i32::from(error.0) + 1).unwrap_or(CODES);
@@ -34,7 +35,7 @@ impl Refusals {
         }
     }
 
-    /// Codes that came, ascending, and how often.
+    /// Returns the error codes that have occurred and their counts, in ascending order of code.
     pub fn read(&self) -> impl Iterator<Item = (ErrorCode, u64)> {
         let codes = (-1..).map(ErrorCode).zip(&self.by_code);
         codes.filter_map(|(code, counter)| {
@@ -44,7 +45,8 @@ impl Refusals {
     }
 }
 
-/// The first error in a response to a client; NONE if there is none.
+/// Returns the first error code in a response, or `NONE` if there is no error or the API is not
+/// tracked.
 #[must_use]
 pub fn refusal_of(response: &ApiResponse) -> ErrorCode {
     let first = match response {

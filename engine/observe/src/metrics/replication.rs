@@ -1,8 +1,8 @@
-//! Where the time of a commit goes at its followers, and on the way to them and back.
+//! Measures the replication latency on followers and on the network.
 //!
-//! A follower takes one mark for what a response brought, and its log writer says the rest. The way
-//! is measured by the leader: what lies between a response and the Fetch that acknowledges it, less
-//! the time that the follower says it had the records for.
+//! A follower records one timestamp when it appends fetched records, and its log writer supplies
+//! the write and flush times. The leader measures the network time as the delay between a response
+//! and the Fetch that acknowledges it, minus the processing time that the follower reports.
 
 use super::histogram::Histogram;
 use super::stages::ns;
@@ -11,34 +11,35 @@ use quorate_storage::GroupTimes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Responses whose records wait for their flush and are followed.
+/// The maximum number of unflushed Fetch responses that are tracked.
 const MARKS_MAX: usize = 1024;
 
-/// Histograms of the stages, in ns, one value for each response with records.
+/// Latency histograms of the replication stages in ns, with one value per non-empty Fetch response.
 #[derive(Debug, Default)]
 pub struct ReplicationStages {
-    /// A leader's: to the follower and back.
+    /// The network round trip to a follower, measured on the leader.
     pub wire: Histogram,
-    /// A follower's: from the append until the log writer starts the group.
+    /// The time from a follower's append until its log writer starts the write group.
     pub group: Histogram,
-    /// Until the group is written.
+    /// The time that a follower takes to write the write group.
     pub write: Histogram,
-    /// Until it is flushed.
+    /// The time that a follower takes to flush the write group.
     pub flush: Histogram,
-    /// From the append to the flush: what the leader waits for, but for the way.
+    /// The time from a follower's append to its flush, which is the leader's wait excluding the
+    /// network.
     pub total: Histogram,
 }
 
-/// Follows what a follower appends to its flush.
+/// Tracks a follower's appends until they are flushed, and records their stage latencies.
 #[derive(Debug)]
 pub struct ReplicationTrace {
     stages: Arc<ReplicationStages>,
-    /// Where the records of a response end, and when they were appended.
+    /// The end offset and append time of each unflushed Fetch response.
     marks: VecDeque<(Offset, Instant)>,
 }
 
 impl ReplicationTrace {
-    /// Nothing under way.
+    /// Creates an empty trace that records into `stages`.
     #[must_use]
     pub fn new(stages: Arc<ReplicationStages>) -> Self {
         Self {
@@ -47,14 +48,14 @@ impl ReplicationTrace {
         }
     }
 
-    /// What was fetched is appended up to `end`.
+    /// Records that fetched records were appended up to offset `end`.
     pub fn on_appended(&mut self, now: Instant, end: Offset) {
         if self.marks.len() < MARKS_MAX {
             self.marks.push_back((end, now));
         }
     }
 
-    /// This node's log is flushed up to `end`, by a group with these times.
+    /// Records that a write group with the given timestamps has flushed the log up to `end`.
     pub fn on_flushed(&mut self, end: Offset, times: GroupTimes) {
         while let Some((_, appended)) = self.marks.pop_front_if(|(mark, _)| *mark <= end) {
             let stages = &self.stages;
@@ -65,7 +66,7 @@ impl ReplicationTrace {
         }
     }
 
-    /// The log was cut.
+    /// Discards all tracked appends. Called when the log is truncated.
     pub fn clear(&mut self) {
         self.marks.clear();
     }

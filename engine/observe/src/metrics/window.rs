@@ -1,7 +1,8 @@
-//! Averages, maxima and rates over the last half minute or so, as Kafka's sensors have them.
+//! Sliding-window averages, maxima and rates that match Kafka's sensors.
 //!
-//! Kafka keeps two samples of 30 s (`MetricConfig`: metrics.num.samples, metrics.sample.window.ms)
-//! and looks at both, so that a value covers the last 30 to 60 s. One thread writes.
+//! Kafka combines two samples of 30 s each (`MetricConfig`: `metrics.num.samples` and
+//! `metrics.sample.window.ms`), so a reading covers the last 30 to 60 s. Each window has a single
+//! writer.
 
 use super::cell::Counter;
 use quorate_raft::Instant;
@@ -9,38 +10,38 @@ use quorate_raft::Instant;
 /// Length of a sample, in ns.
 const SAMPLE_NS: u64 = 30_000_000_000;
 
-/// Values of the last 30 to 60 s.
+/// A sliding window that aggregates the values of the last 30 to 60 s.
 #[derive(Debug, Default)]
 pub struct Window {
     samples: [Sample; 2],
-    /// Which of them is being filled.
+    /// The index of the sample that is being filled.
     current: Counter,
 }
 
 #[derive(Debug, Default)]
 struct Sample {
-    /// In ns of the node's clock, plus 1; 0: never used.
+    /// The sample's start time in ns on the node's clock, plus 1 so that 0 can mean unused.
     start: Counter,
     sum: Counter,
     count: Counter,
     max: Counter,
 }
 
-/// What a window holds.
+/// The aggregated contents of a [`Window`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WindowRead {
     /// Sum of the values.
     pub sum: u64,
-    /// How many.
+    /// The number of values.
     pub count: u64,
-    /// The greatest.
+    /// The largest value.
     pub max: u64,
-    /// The time they are from, in ns; a whole sample at least, as in Kafka's `Rate`.
+    /// The time span that the values cover. It is at least one full sample, as in Kafka's `Rate`.
     pub span_ns: u64,
 }
 
 impl Window {
-    /// Adds `value`, `count` times.
+    /// Records `count` occurrences of `value`.
     pub fn record(&self, now: Instant, value: u64, count: u64) {
         let mut sample = &self.samples[self.index()];
         let start = sample.start.get();
@@ -63,7 +64,8 @@ impl Window {
         usize::from(self.current.get() == 1)
     }
 
-    /// What is in it at `now`. May miss a value or two when a sample begins at this moment.
+    /// Returns the window's aggregates at `now`. May miss a few values if a new sample starts
+    /// concurrently.
     #[must_use]
     pub fn read(&self, now: Instant) -> WindowRead {
         let mut read = WindowRead {
@@ -87,9 +89,9 @@ impl Window {
 }
 
 impl WindowRead {
-    /// The average value; 0 without values.
+    /// Returns the mean value, or 0 if there are no values.
     #[must_use]
-    #[allow(clippy::cast_precision_loss)] // for people
+    #[allow(clippy::cast_precision_loss)] // only used for display
     pub fn average(&self) -> f64 {
         if self.count == 0 {
             return 0.0;
@@ -97,9 +99,9 @@ impl WindowRead {
         self.sum as f64 / self.count as f64
     }
 
-    /// The sum per second.
+    /// Returns the sum of the values as a rate per second.
     #[must_use]
-    #[allow(clippy::cast_precision_loss)] // for people
+    #[allow(clippy::cast_precision_loss)] // only used for display
     pub fn per_second(&self) -> f64 {
         self.sum as f64 * 1e9 / self.span_ns as f64
     }

@@ -1,5 +1,5 @@
-//! Reports voters that have returned with a new data directory. They serve, so the quorum looks
-//! whole, but the next failure may stop it.
+//! Reports voters that have returned with a new data directory. They serve requests, so the quorum
+//! looks healthy, but their votes do not count and the next failure may stop it.
 
 use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, Raft};

@@ -1,4 +1,7 @@
-//! What the program writes to standard error: log lines and progress bars.
+//! Output to standard error for Quorate's binaries.
+//!
+//! [`logging`] sets up `tracing`, with a bounded queue so that a slow reader of standard error
+//! cannot block a node's event loops. [`progress`] prints the progress of long-running commands.
 #![forbid(unsafe_code)]
 
 pub mod logging;
