@@ -1,46 +1,47 @@
-//! Why a call has no result.
+//! The error type for calls to a node.
 
-/// Why a call has no result. Each text names the cause.
+/// An error from a call to a node. The message describes the cause.
 ///
-/// A proposal that ends with [`Unknown`](Self::Unknown) may be committed. After each other error
-/// it is surely not committed, and never will be.
+/// A proposal that fails with [`Unknown`](Self::Unknown) may still be committed. After any other
+/// error, it is not committed and never will be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The open calls of this node have reached `quorate.in.flight.max.bytes`. Try again later.
+    /// This node's pending calls have reached `quorate.in.flight.max.bytes`. Try again later.
     #[error("the open calls have reached quorate.in.flight.max.bytes. Wait for some of them")]
     Busy,
-    /// The proposal is not committed. It is safe to propose it again. One with `only_in_epoch`
-    /// needs a new decision first.
+    /// The proposal was not committed and can safely be retried. If it set `only_in_epoch`, this
+    /// node may have lost leadership, so check first that the proposal is still appropriate.
     #[error("the proposal is not committed: {0}")]
     NotCommitted(String),
-    /// The proposal is applied once or never. It is never applied after a later proposal of this
-    /// node. So a later one that succeeds settles the matter, and a read then shows the result.
+    /// The outcome is unknown: the proposal is applied either once or never.
+    ///
+    /// It is never applied after a later proposal from this node. So once a later proposal
+    /// succeeds, a read shows the final outcome.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
-    /// A read or a request got no response in time. Try again.
+    /// A read or request timed out. It can be retried.
     #[error("the quorum is unavailable: {0}")]
     Unavailable(String),
-    /// The call is wrong, so it would fail again.
+    /// The call is invalid, so retrying it would fail again.
     #[error("{0}")]
     Invalid(String),
-    /// The proposal needs a version of the state machine that the quorum does not use yet. It is
-    /// not committed.
+    /// The proposal needs a state machine version that is not active yet. It was not committed.
     #[error(
         "the proposal needs version {needed} of the state machine, but the quorum uses version \
          {active}. Upgrade all voters, and raise the version"
     )]
     #[non_exhaustive]
     NeedsVersion {
-        /// The version that the proposal has named.
+        /// The version that the proposal requires.
         needed: u16,
-        /// The active version of the quorum.
+        /// The state machine version that the quorum currently uses.
         active: u16,
     },
     /// The node has stopped, or is stopping.
     #[error("the node has stopped: {0}")]
     Stopped(String),
-    /// The node did not start. Its records are unharmed.
+    /// The node failed to start. Its stored records are intact.
     #[error("the node cannot start: {0}")]
     Setup(String),
 }

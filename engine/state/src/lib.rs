@@ -1,8 +1,21 @@
-//! A state machine on a member of the quorum. Programs use it through `quorate-engine`.
+//! Runs a replicated state machine on a quorum member. Applications use this crate through
+//! `quorate-engine`.
 //!
-//! A call of the program (`call.rs`) goes to the agent, which runs beside the replica. The agent
-//! gives orders to the applier, which owns the state on a thread of its own. The node and the
-//! simulator drive the same code. Nothing here starts a thread, opens a socket or reads a clock.
+//! The work is split so that a slow state machine cannot block consensus:
+//!
+//! ```text
+//! application threads       raft loop              apply thread
+//!     Calls ---- Call ----> Agent ---- Order ----> Applier (owns the state)
+//!                             |   <--- Report ---
+//!                          Replica
+//! ```
+//!
+//! The agent gets proposals committed and reads confirmed. It then queues work items, called
+//! orders, for the applier, which invokes the [`StateMachine`]. The caller receives the result
+//! through a [`Pending`].
+//!
+//! Nothing here starts a thread, opens a socket or reads a clock, so the node and the simulator
+//! drive the same code.
 
 #![forbid(unsafe_code)]
 
@@ -26,7 +39,7 @@ pub use pending::Pending;
 pub use quorate_replica::replica::{Fault, Health};
 pub use record::{Applied, Committed, Proposal, Record};
 
-/// The parts that the node and the simulator drive. They can change in any release.
+/// Internals that the node and the simulator drive. They may change in any release.
 #[doc(hidden)]
 pub mod driver {
     pub use crate::agent::Agent;

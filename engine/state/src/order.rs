@@ -11,42 +11,44 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Orders that may wait for the applier. The log keeps what a slow state has not taken.
+/// Size limit for the work queued for the state machine. A slow state machine's remaining backlog
+/// stays in the log.
 pub const WINDOW_BYTES: u64 = 4 << 20;
 
-/// A read, which gets the state.
+/// A read callback that receives the type-erased state machine.
 pub(crate) type Query = Box<dyn FnOnce(&dyn Any) + Send>;
 
-/// Something for the applier to do, in the order given.
+/// A work item for the state machine's thread. Items must be executed in sequence.
 pub struct Order(pub(crate) Step);
 
 pub(crate) enum Step {
-    /// The next committed batch, and its proposer if that is this node.
+    /// Apply a committed batch, and complete the call if this node proposed it.
     Apply(Bytes, Option<Arc<dyn Caller>>),
     Read(Query),
-    /// A request to the leader's state, with its number.
+    /// Answer the `ask_leader` request with this id and payload.
     Request(u64, Bytes),
     Status(Box<Status>),
-    /// Take a view for a snapshot in this version.
+    /// Capture the state for a snapshot in the given version.
     Save(u16),
     Load(PathBuf, Box<SnapshotInfo>),
 }
 
 impl Order {
-    /// Whether it loads a snapshot.
+    /// Returns whether this work item loads a snapshot.
     #[must_use]
     pub fn is_load(&self) -> bool {
         matches!(self.0, Step::Load(..))
     }
 
-    /// Whether it calls `apply`. The state gets no control records.
+    /// Returns whether this work item applies a data batch. Control batches never reach the state
+    /// machine.
     #[must_use]
     pub fn is_command(&self) -> bool {
         let is_data = |batch| BatchHeader::parse(batch).is_ok_and(|header| !header.is_control());
         matches!(&self.0, Step::Apply(batch, _) if is_data(batch))
     }
 
-    /// Its share of [`WINDOW_BYTES`].
+    /// Returns the size that this work item counts against the queue limit, [`WINDOW_BYTES`].
     #[must_use]
     pub fn bytes(&self) -> u64 {
         match &self.0 {
@@ -57,20 +59,21 @@ impl Order {
     }
 }
 
-/// The result of an order.
+/// A result that the state machine's thread sends back to the Raft event loop.
 #[derive(Debug)]
 pub enum Report {
-    /// A view for a snapshot.
+    /// The state was captured and is ready to be written as a snapshot.
     View(Arc<StateSave>),
-    /// The state at this offset gives no view.
+    /// The state machine declined to provide a snapshot at this offset.
     NoView(Offset),
-    /// The response to the request with this number, or why there is none.
+    /// The response or error for the `ask_leader` request with this id.
     Response(u64, Result<Vec<u8>, String>),
-    /// A snapshot is loaded. It has the hash of its state, unless records followed that.
+    /// A snapshot was loaded. Includes the state's hash, unless the snapshot also had records to
+    /// apply.
     Loaded(Option<StateHash>),
-    /// A snapshot cannot be read. The state is unchanged.
+    /// A snapshot could not be read. The state is unchanged.
     Unreadable(StorageError),
-    /// The state has failed, for this reason. It takes no more orders.
+    /// The state machine failed with this error. All further work items are ignored.
     Failed(String),
 }
 

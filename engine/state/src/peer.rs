@@ -4,7 +4,7 @@ use quorate_raft::Offset;
 use quorate_replica::replica::Fault;
 use quorate_wire::propose::PeerState;
 
-/// Nodes send a fault as its place here, from 1 on. Add new ones at the end.
+/// The wire encoding of faults: each is sent as its 1-based position here. Add new ones at the end.
 const FAULTS: [Fault; 10] = [
     Fault::DiskFull,
     Fault::DiskStalled,
@@ -22,21 +22,23 @@ const FAULTS: [Fault; 10] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Peer {
-    /// Its id. A voter that has returned empty is also listed as an observer.
+    /// The node's id. A voter that restarted with an empty data directory is also listed as an
+    /// observer.
     pub id: i32,
-    /// Its vote counts. It is an observer otherwise.
+    /// Whether the node is a voter rather than an observer.
     pub is_voter: bool,
-    /// It is the leader.
+    /// Whether the node is the leader.
     pub leads: bool,
-    /// It has fetched from the leader in the last 2.5 s. The fields below are older otherwise.
+    /// Whether the node has fetched from the leader in the last 2.5 s. If not, its other details
+    /// are stale.
     pub is_reachable: bool,
-    /// The worst that is wrong with it, as in its own [`Health`](crate::Health).
+    /// The node's most severe fault, as in its own [`Health`](crate::Health).
     pub fault: Option<Fault>,
-    /// Its log has the records before this offset. `None`: this leader has not heard of it.
+    /// The node's log end offset, or `None` if this leader has not heard from it.
     pub log_end: Option<u64>,
-    /// Its state has applied the records before this offset.
+    /// The offset below which the node has applied all records, if known.
     pub applied: Option<u64>,
-    /// The [`VERSION`](crate::StateMachine::VERSION) of its program.
+    /// The [`VERSION`](crate::StateMachine::VERSION) of the node's state machine, if known.
     pub version: Option<u16>,
 }
 

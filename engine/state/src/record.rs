@@ -1,20 +1,20 @@
-//! A command on its way: proposed, committed, applied.
+//! The types that represent a command as it is proposed, committed and applied.
 
 use quorate_format::{BatchBuilder, Condition, Header, NewRecord, is_misspelt_condition};
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// How long a call waits by default.
+/// The default timeout for a call.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One record of the log. Kafka's consumers see the same key, value and headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record<'a> {
-    /// A compacted state needs one.
+    /// The record's key, which a compacted state machine requires.
     pub key: Option<Cow<'a, [u8]>>,
-    /// In a compacted state, `None` deletes the key.
+    /// The record's value. In a compacted state machine, `None` deletes the key.
     pub value: Option<Cow<'a, [u8]>>,
-    /// Names and values. Names that begin with `quorate.if.` are reserved.
+    /// The record's headers as name-value pairs. Names that start with `quorate.if.` are reserved.
     pub headers: Vec<(Cow<'a, str>, Cow<'a, [u8]>)>,
 }
 
@@ -47,17 +47,17 @@ impl<'a> Record<'a> {
     }
 }
 
-/// Records that are committed and applied together, or not at all. They may take 8 MiB.
+/// A group of records, up to 8 MiB in total, that is committed and applied atomically.
 ///
-/// A text or bytes convert into a proposal with one record, which has them as its value.
+/// Strings and byte slices convert into a proposal with a single record that has them as its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal<'a> {
-    /// At least one.
+    /// The records to append. There must be at least one.
     pub records: Vec<Record<'a>>,
-    /// Commits only if this node appends it as the leader of this epoch. A leader uses it for
-    /// decisions that rest on its own clock or memory.
+    /// If set, the proposal commits only if this node appends it as the leader of this epoch. Use
+    /// it for decisions based on the leader's local clock or memory.
     pub only_in_epoch: Option<u32>,
-    /// The proposal has an outcome after this time. The default is 10 s.
+    /// The maximum time to wait for a result. The default is 10 s.
     pub timeout: Duration,
 }
 
@@ -107,7 +107,7 @@ impl From<String> for Proposal<'_> {
 }
 
 impl Proposal<'_> {
-    /// Its batch, or the reason why it can have none.
+    /// Encodes the proposal as a record batch, or returns why it is invalid.
     pub(crate) fn encode(
         &self,
         timestamp: i64,
@@ -157,29 +157,30 @@ impl Proposal<'_> {
     }
 }
 
-/// One proposal, or one batch of a Kafka producer. All nodes see the same fields.
+/// A committed proposal or Kafka producer batch. Its fields are identical on all nodes.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Committed<'a> {
-    /// At least one record, each with its offset. Offsets rise, and have gaps between proposals.
+    /// One or more records with their offsets. Offsets increase, but may have gaps between
+    /// proposals.
     pub records: &'a [(u64, Record<'a>)],
-    /// The value of the first record, or no bytes if it has none.
+    /// The value of the first record, or an empty slice if it has none.
     pub value: &'a [u8],
     /// The offset after the last record.
     pub end: u64,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the batch.
     pub epoch: u32,
-    /// The proposer's clock, in ms since 1970. It can go back.
+    /// The proposer's wall-clock time in milliseconds since the Unix epoch. It is not monotonic.
     pub time_ms: i64,
 }
 
-/// A proposal that a majority has on disk, and that this node has applied.
+/// The result of a proposal that is durable on a majority and applied on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Applied<T> {
-    /// The offset of its first record.
+    /// The offset of the proposal's first record.
     pub offset: u64,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the proposal.
     pub epoch: u32,
     /// The result of [`apply`](crate::StateMachine::apply) on this node.
     pub output: T,

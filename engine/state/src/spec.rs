@@ -1,4 +1,4 @@
-//! The constants of a state machine, and whether a log fits them.
+//! A type-erased description of a state machine, and the check that a log is compatible with it.
 
 use crate::machine::StateMachine;
 use crate::record::Record;
@@ -8,7 +8,7 @@ use quorate_replica::replica::Admits;
 use quorate_storage::DerivedState;
 use std::panic::catch_unwind;
 
-/// The constants of a state machine.
+/// The associated constants and record filter of a [`StateMachine`], without its type.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
     pub(crate) name: &'static str,
@@ -19,7 +19,7 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// Those of `S`, or what is wrong with them.
+    /// Returns the description of `S`, or an error if its constants are invalid.
     pub fn of<S: StateMachine>() -> Result<Self, String> {
         let name = S::NAME;
         if !(1..=255).contains(&name.len()) || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
@@ -49,7 +49,8 @@ impl Spec {
         })
     }
 
-    /// As the log names it.
+    /// Returns the control record that names this state machine in the log. `lowest_version` is the
+    /// state machine version that the quorum is to use.
     #[must_use]
     pub fn logged(&self, lowest_version: u16) -> LoggedMachine {
         LoggedMachine {
@@ -59,8 +60,8 @@ impl Spec {
         }
     }
 
-    /// Whether a node with this state machine, or without any, may have `log`. The error says why
-    /// not.
+    /// Checks that `log` is compatible with the node's state machine, `own`. Pass `None` for a node
+    /// that runs no state machine.
     pub fn check(own: Option<&Self>, log: &DerivedState) -> Result<(), String> {
         Err(match (own, &log.machine) {
             (None, Some(logged)) => format!(

@@ -1,4 +1,4 @@
-//! The verdicts of one node among three voters.
+//! Tests divergence detection from the perspective of one of three voters.
 
 use super::*;
 use quorate_format::SavedState;
@@ -18,7 +18,7 @@ fn save(hashes: &mut Hashes, ms: u64, end: i64, text: &'static str) {
     hashes.collect(Instant(0).plus_ms(ms), Offset(end));
 }
 
-/// Another voter, which has loaded the snapshot at `loaded`, and has saved `text` at `end`.
+/// Builds the report of a voter that loaded a snapshot at `loaded` and saved `text` at `end`.
 fn voter(loaded: i64, end: i64, text: &'static str) -> NodeState {
     let mut hashes = Hashes::new(Offset(loaded));
     save(&mut hashes, 0, end, text);
@@ -37,7 +37,8 @@ fn check(hashes: &mut Hashes, end: i64, text: &'static str, others: &[NodeState]
     hashes.compare(1, 3, &[others, &[own]].concat());
 }
 
-/// Does the saves that a self-check asks for. Returns whether the node stops.
+/// Runs the test of snapshot determinism to its end, and returns whether the node must stop.
+/// `text_at` gives the snapshot's content at each time in milliseconds.
 fn stops(hashes: &mut Hashes, end: i64, text_at: impl Fn(u64) -> &'static str) -> bool {
     for ms in (0..5_000).step_by(100) {
         match hashes.continue_self_check(Instant(0).plus_ms(ms)) {
