@@ -25,7 +25,7 @@ const SESSION: Duration = Duration::from_secs(3);
 #[derive(Serialize, Deserialize)]
 enum Command {
     Register(String),
-    /// Fences a worker, unless it has registered again since this epoch.
+    /// Fences a worker, unless it has re-registered since the given epoch.
     Fence(String, u64),
     Assign(usize, String),
 }
@@ -36,10 +36,10 @@ impl From<Command> for Proposal<'_> {
     }
 }
 
-/// The replicated part.
+/// The replicated part of the controller's state.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Metadata {
-    /// The epoch of a worker is the offset of its registration.
+    /// Each worker's epoch, which is the log offset of its registration.
     workers: BTreeMap<String, u64>,
     owners: BTreeMap<usize, String>,
 }
@@ -47,7 +47,8 @@ struct Metadata {
 #[derive(Default)]
 struct Controller {
     metadata: Metadata,
-    /// Only the leader has sessions. A new leader begins all of them again.
+    /// The epoch in which this node leads, if any. Only the leader tracks sessions, and a new
+    /// leader restarts them all.
     led_epoch: Option<u32>,
     heard: BTreeMap<String, Instant>,
 }
@@ -93,8 +94,8 @@ impl StateMachine for Controller {
         self.begin_sessions();
     }
 
-    /// A heartbeat needs no record. A session that has ended stays so, because its fence may be in
-    /// flight.
+    /// Handles a heartbeat without writing to the log. An expired session is never revived, because
+    /// its fence command may be in flight.
     fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
         let (name, epoch): (String, u64) = serde_json::from_slice(request).unwrap_or_default();
         if self.metadata.workers.get(&name) != Some(&epoch) || self.is_silent(&name) {
@@ -125,7 +126,8 @@ impl Controller {
         owned.map(|(partition, _)| *partition).collect()
     }
 
-    /// Fences a worker, or gives a partition to the worker that has the fewest.
+    /// Returns the next command to propose: fence a silent worker, or assign a partition to the
+    /// least loaded one.
     fn next_step(&self) -> Option<Command> {
         let Metadata { workers, owners } = &self.metadata;
         if let Some((name, epoch)) = workers.iter().find(|(name, _)| self.is_silent(name)) {
@@ -145,7 +147,8 @@ impl Controller {
     }
 }
 
-/// The decisions of a replaced leader are never committed in a later epoch.
+/// Proposes the leader's decisions. Each is tied to its epoch, so that a deposed leader cannot act
+/// on stale state.
 fn control(node: &Node<Controller>) {
     loop {
         match node

@@ -20,12 +20,12 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 const COUNTERS: TableDefinition<&[u8], u64> = TableDefinition::new("counters");
 const NEXT_OFFSET: TableDefinition<(), u64> = TableDefinition::new("next offset");
-/// A start applies at most this number of commands again.
+/// Number of commands per database transaction, which bounds the replay after a restart.
 const COMMANDS_PER_TRANSACTION: u64 = 1_000;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// The changes that the file lacks.
+/// Changes that have not been written to the database yet.
 #[derive(Default)]
 struct Unstored {
     counters: BTreeMap<Vec<u8>, u64>,
@@ -43,7 +43,7 @@ struct Counters {
     file: Database,
     /// All commands before this offset are in the file or in `unstored`.
     next_offset: u64,
-    // `snapshot` stores them too, and has no `&mut self`.
+    // `snapshot` flushes these changes but takes only `&self`.
     unstored: RefCell<Unstored>,
     work: RefCell<Work>,
 }
@@ -98,7 +98,8 @@ impl Counters {
         self.commit(transaction)
     }
 
-    /// The data and its offset become durable together.
+    /// Commits the transaction together with the applied offset, so that both become durable
+    /// atomically.
     fn commit(&self, transaction: WriteTransaction) -> Outcome<()> {
         transaction
             .open_table(NEXT_OFFSET)?
@@ -109,7 +110,7 @@ impl Counters {
         Ok(())
     }
 
-    /// A read transaction is a cheap view: later commands do not change it.
+    /// Flushes pending changes and returns a read-only view that later commands do not affect.
     fn view(&self) -> Outcome<redb::ReadOnlyTable<&'static [u8], u64>> {
         self.store()?;
         Ok(self.file.begin_read()?.open_table(COUNTERS)?)
@@ -137,7 +138,8 @@ fn read_number(input: &mut impl Read) -> io::Result<u64> {
     Ok(u64::from_be_bytes(bytes))
 }
 
-/// The table is sorted, so equal states write equal bytes. Their files would differ.
+/// Serializes the table in key order, so that equal states produce equal bytes even if their
+/// database files differ.
 fn write_table(table: &impl ReadableTable<&'static [u8], u64>, out: &mut dyn Write) -> Outcome<()> {
     for entry in table.iter()? {
         let (name, sum) = entry?;

@@ -1,4 +1,4 @@
-//! The queues between the program's threads, the raft loop and the thread of the state.
+//! The queues between application threads, the raft loop and the apply thread.
 
 use crate::machine::file_system::FileSystem;
 use crate::process::Controls;
@@ -13,14 +13,15 @@ use std::sync::{Arc, OnceLock, Weak};
 pub(crate) struct Link {
     pub spec: Spec,
     pub progress: Arc<Progress>,
-    /// The limit of open calls bounds them, and the window of orders bounds the reports.
+    /// Application calls for the raft loop, bounded by the limit on open calls.
     pub calls: SegQueue<Call>,
+    /// Results from the apply thread, bounded by the window of work sent to it.
     pub reports: SegQueue<Report>,
-    /// The thread of the state takes these between any two orders.
+    /// Local reads, which the apply thread serves between other work items.
     pub local_reads: SegQueue<Order>,
-    /// The program has stopped the node, which lets the open calls finish first.
+    /// Whether the application has requested a graceful stop.
     pub is_stopping: AtomicBool,
-    /// Emptied lists on their way back to the loop.
+    /// Empty vectors returned to the raft loop for reuse.
     pub spare_orders: ArrayQueue<Vec<Order>>,
     pub controls: OnceLock<Controls>,
     pub guard: OnceLock<Arc<Guard>>,
@@ -53,15 +54,16 @@ impl Link {
     }
 }
 
-/// The raft loop's end. The thread of the state ends when this is dropped.
+/// The raft loop's side of the queues to the application and the apply thread. Dropping it ends the
+/// apply thread.
 pub(crate) struct LoopEnd {
     pub link: Arc<Link>,
     pub orders: Sender<Vec<Order>>,
-    /// Ends `Node::start`.
+    /// The promise that `Node::start` waits on.
     pub begun: Option<Arc<Promise<()>>>,
-    /// The system has just chosen the ports of the voters, so no older quorum can call them.
+    /// Whether the voter ports were freshly assigned, so that no older quorum can contact them.
     pub has_new_addresses: bool,
 }
 
-/// Why a node has stopped without a fault.
+/// The stop reason reported after a shutdown that the application requested.
 pub(crate) const STOPPED_BY_PROGRAM: &str = "the program has stopped it";

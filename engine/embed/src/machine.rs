@@ -1,4 +1,4 @@
-//! Checks of what the machine offers to a node.
+//! Startup checks of the host's file system, I/O engine and addresses.
 
 pub(crate) mod file_modes;
 pub mod file_system;

@@ -6,57 +6,59 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The owner of signals, limits and log output. A node calls each method once at its start,
-/// except for `log_queue`.
+/// Hooks into the host process, which owns signals, resource limits and logging. A node calls each
+/// method once during startup, except for `log_queue`.
 pub trait Process: Send + 'static {
-    /// The node has passed its checks, and takes orders through `controls` from now on.
+    /// Gives the process the node's stop and reload controls, after the startup checks have passed.
     ///
     /// # Errors
-    /// The node does not start then.
+    /// An error aborts startup.
     fn attach(&mut self, controls: Controls) -> io::Result<()>;
 
-    /// The state of the queue of log lines, for the metrics.
+    /// Returns the state of the logging queue, for metrics.
     fn log_queue() -> LogQueue;
 
-    /// The log is open. A stop must be graceful from now on.
+    /// Notifies the process that the log is open, so that any shutdown must now be graceful.
     fn on_log_open(&mut self);
 
     /// Keeps all other threads off these CPUs.
     fn reserve_cpus(&mut self, cpus: &[usize]);
 
-    /// The number of files that the node may have open.
+    /// Returns the number of file descriptors that the node may use.
     fn open_files_max(&mut self) -> usize;
 
-    /// The raft loop is about to run. `waker` makes it take a turn, which `metrics` count.
+    /// Notifies the process that the raft loop is about to run. `waker` forces a loop iteration,
+    /// which `metrics` counts.
     ///
     /// # Errors
-    /// The node does not start then.
+    /// An error aborts startup.
     fn on_running(&mut self, metrics: Arc<RaftMetrics>, waker: Waker) -> io::Result<()>;
 }
 
-/// The orders that a node takes.
+/// The handles through which a process stops a node or reloads its security files.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct Controls {
-    /// Stops the node, once `waker` has woken it.
+    /// The shutdown flags. Wake the loop with `waker` after setting one.
     pub stop: StopRequest,
-    /// Wakes the raft loop. It is set when the loop exists.
+    /// The raft loop's waker, which is set once its ring exists.
     pub waker: Arc<OnceLock<Waker>>,
-    /// Has the node load its certificates, users and rules again. `None`: it has none.
+    /// A flag that requests a reload of certificates, users and ACL rules. `None` if security is
+    /// disabled.
     pub reload: Option<Arc<AtomicBool>>,
 }
 
-/// How a node is asked to stop.
+/// Shared flags that request a node's shutdown.
 #[derive(Clone, Debug, Default)]
 pub struct StopRequest {
-    /// Begin the graceful stop.
+    /// Whether a graceful shutdown has been requested.
     pub graceful: Arc<AtomicBool>,
-    /// Skip the hand-over: the number of the second signal, or 0.
+    /// The number of a second stop signal, which skips the leadership transfer, or 0.
     pub hurried_by: Arc<AtomicI32>,
 }
 
 impl StopRequest {
-    /// The second signal to stop, if there was one.
+    /// Returns the number of the second stop signal, if one was received.
     #[must_use]
     pub fn second_signal(&self) -> Option<i32> {
         let signal = self.hurried_by.load(Ordering::Acquire);

@@ -1,4 +1,4 @@
-//! Makes a backup of a state that no quorum has.
+//! Creates a backup file directly from a state machine, without a quorum.
 
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_format::{LoggedVoters, SavedState, StateBatch};
@@ -9,11 +9,13 @@ use quorate_storage::{Backup, DerivedState, Disk, FileDisk, ProducerLimits, Stat
 use std::path::Path;
 use std::{fs, io};
 
-/// Writes `state` as a file for [`Config::restore_if_empty`](crate::Config::restore_if_empty). So a
-/// new quorum can begin with the data of another system. It replaces `path` durably, or not at all.
+/// Writes `state` to a backup file for
+/// [`Config::restore_if_empty`](crate::Config::restore_if_empty), so that a new quorum can start
+/// with data from another system. Replaces `path` atomically and durably.
 ///
 /// # Errors
-/// If the disk or the state's [`Save`](crate::Save) fails, or the state has none or is compacted.
+/// Fails if the disk or the [`Save`](crate::Save) callback fails, or if the state machine is
+/// compacted or has no snapshot.
 pub fn write_backup<S: StateMachine>(state: &S, path: impl AsRef<Path>) -> io::Result<()> {
     let dir = std::path::absolute(&path)?.with_file_name(".");
     // Two calls for one path must not share an unfinished file.
@@ -37,7 +39,7 @@ fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
             .map_err(io::Error::other)?
             .logged(S::VERSION),
     );
-    // It has no time, so that equal states give equal files.
+    // A zero timestamp makes equal states produce identical files.
     let begun = Backup::begin_with(
         &FileDisk,
         path,

@@ -1,4 +1,4 @@
-//! The configuration of an embedded node: the keys of a server, set by a program.
+//! Builds an embedded node's configuration from the same keys that a server uses.
 
 use super::directory::IfEmpty;
 use super::free_port::FreePort;
@@ -7,38 +7,38 @@ use quorate_config::{ServerConfig, parse_remote};
 use quorate_state::Error;
 use std::path::{Path, PathBuf, absolute};
 
-/// Stands for the program's own settings in messages.
+/// The source name that error messages show for keys set in code.
 const SOURCE: &str = "Config";
 
 const VOTERS: &str = "controller.quorum.voters";
 
-/// Where a node keeps its log, and how it finds the others. [`Node::start`](crate::Node::start)
-/// checks it.
+/// A node's configuration: where it stores its log and how it finds its peers.
+/// [`Node::start`](crate::Node::start) validates it.
 ///
-/// A node never creates its log by itself, because an unmounted volume would look like a new node.
-/// So a first start needs [`format_if_empty`](Self::format_if_empty),
+/// A node never creates its log implicitly, because an unmounted volume would look like a new node.
+/// The first start therefore needs [`format_if_empty`](Self::format_if_empty),
 /// [`restore_if_empty`](Self::restore_if_empty) or `quorate format`.
 #[derive(Clone)]
 #[must_use]
 pub struct Config {
     sources: Sources,
-    /// A wrong argument of a constructor.
+    /// An error in a constructor argument, reported when the node starts.
     fault: Option<String>,
     if_empty: IfEmpty,
     recovers: bool,
-    /// The id and the host of an only voter with port 0.
+    /// The node id and host of a sole voter that was configured with port 0.
     needs_port: Option<(i32, String)>,
-    /// The system has just chosen the ports of all voters.
+    /// Whether all voter ports were freshly assigned by the operating system.
     pub(super) has_new_addresses: bool,
 }
 
-/// A checked configuration, for one start.
+/// A validated configuration, ready to start a node.
 pub(super) struct Setup {
     pub server: ServerConfig,
     pub if_empty: IfEmpty,
     pub recovers: bool,
     pub has_new_addresses: bool,
-    /// The port that the system has chosen for this start.
+    /// The ephemeral port reserved for this run.
     pub reserved: Option<FreePort>,
 }
 
@@ -52,13 +52,15 @@ impl std::fmt::Debug for Config {
 }
 
 impl Config {
-    /// One of the first voters, such as `1@host1:7001,2@host2:7001,3@host3:7001`. All of them need
-    /// the same list. The node listens at its own address there, and has no other listener.
+    /// Configures one of the initial voters. All of them need the same `voters` list, such as
+    /// `1@host1:7001,2@host2:7001,3@host3:7001`. The node listens only on its own address in that
+    /// list.
     ///
-    /// A majority of them starts the quorum, unless they [wait for all](Self::found_with_all). Once
-    /// all have been up together, the log names the voters, and the list only gives addresses.
+    /// A majority bootstraps the quorum, unless the nodes [wait for all
+    /// voters](Self::found_with_all). Once all have been up at the same time, the voter set is
+    /// stored in the log and the list only supplies addresses.
     ///
-    /// An only voter may have port 0. It then takes a free port at each start.
+    /// A sole voter may use port 0 to get a free port on each start.
     pub fn new(dir: impl AsRef<Path>, id: i32, voters: &str) -> Self {
         let mut entries = voters.split(',').filter_map(|entry| entry.split_once('@'));
         let own = entries.find(|(other, _)| other.trim().parse() == Ok(id));
@@ -85,8 +87,9 @@ impl Config {
         }
     }
 
-    /// A node that listens at `address`, and finds its quorum through `others`, such as
-    /// `host1:7001,host2:7001`. It proposes and reads as an observer, until it is made a voter.
+    /// Configures a node that listens on `address` and joins an existing quorum through `others`,
+    /// such as `host1:7001,host2:7001`. The node is an observer until promoted, and can already
+    /// propose and read.
     pub fn join(dir: impl AsRef<Path>, id: i32, address: &str, others: &str) -> Self {
         let others = others
             .split(',')
@@ -96,22 +99,22 @@ impl Config {
             .set("controller.quorum.bootstrap.servers", others.join(","))
     }
 
-    /// The configuration file of a server, with its defaults.
+    /// Uses a server configuration file, with a server's defaults.
     pub fn from_file(path: impl AsRef<Path>) -> Self {
         Self::of(Some(path.as_ref().to_owned()), None)
     }
 
-    /// Sets a key of docs/configuration.md. The last value counts.
+    /// Sets a server configuration key, such as `admin.listener`, replacing any earlier value.
     pub fn set(mut self, key: &str, value: impl ToString) -> Self {
         self.sources.set(SOURCE, key, value);
         self
     }
 
-    /// Creates the log if the directory has none. A directory with a log stays as it is.
+    /// Creates the log if the directory has none. An existing log is left unchanged.
     ///
-    /// With [`found_with_all`](Self::found_with_all), each start can ask for this. Otherwise only
-    /// a node's first start may: a majority of empty first voters begins a quorum if it hears of
-    /// none for 2 s.
+    /// With [`found_with_all`](Self::found_with_all), this is safe on every start. Otherwise use it
+    /// only on a node's first start, because a majority of empty initial voters bootstraps a new
+    /// quorum if it finds none within 2 s.
     pub fn format_if_empty(self) -> Self {
         Self {
             if_empty: IfEmpty::Format,
@@ -119,24 +122,25 @@ impl Config {
         }
     }
 
-    /// Begins a new quorum only when all voters of [`Config::new`] run and are empty. A later empty
-    /// directory only observes, also if a majority has lost its disks. Call it on all first voters.
+    /// Bootstraps a new quorum only when all voters in [`Config::new`] are running and empty. A
+    /// node that later starts with an empty directory is only an observer, even if a majority has
+    /// lost its disks. Call this on all initial voters.
     ///
-    /// It sets `quorum.founding=all`.
+    /// Equivalent to `quorum.founding=all`.
     pub fn found_with_all(self) -> Self {
         self.set("quorum.founding", "all")
     }
 
-    /// Gives the quorum a name, such as `production`. An empty node then follows no quorum
-    /// with another name, whatever addresses it lists. Call it on all nodes.
+    /// Names the quorum, for example `production`. An empty node then never joins a quorum with a
+    /// different name, even if given its addresses. Call this on all nodes.
     ///
-    /// It sets `quorum.name`.
+    /// Equivalent to setting `quorum.name`.
     pub fn name(self, name: &str) -> Self {
         self.set("quorum.name", name)
     }
 
-    /// As [`format_if_empty`](Self::format_if_empty), but the log begins with a file of
-    /// `quorate snapshot save`. Each first voter of the new quorum needs the same file.
+    /// Restores a file from `quorate snapshot save` if the directory has no log. Every initial
+    /// voter needs the same file. The rules of [`format_if_empty`](Self::format_if_empty) apply.
     pub fn restore_if_empty(self, backup: impl AsRef<Path>) -> Self {
         Self {
             if_empty: IfEmpty::Restore(backup.as_ref().to_owned()),
@@ -144,12 +148,12 @@ impl Config {
         }
     }
 
-    /// Makes this node the only voter before it starts, as `quorate recover` does. Use it only if
-    /// the majority is lost for good: **it loses the records that this node lacks.** The state then
-    /// gets [`on_backup_restored`](crate::StateMachine::on_backup_restored).
+    /// Forces this node to become the only voter at startup, like `quorate recover`. Use this only
+    /// if the majority is permanently lost: **records that this node lacks are lost.** The state
+    /// machine then receives [`on_backup_restored`](crate::StateMachine::on_backup_restored).
     ///
-    /// The start fails while another voter accepts connections. An empty directory, and a node that
-    /// is the only voter already, stay as they are.
+    /// Startup fails while another voter accepts connections. Has no effect on an empty directory,
+    /// or if the node is already the only voter.
     pub fn recover_alone(self) -> Self {
         Self {
             recovers: true,

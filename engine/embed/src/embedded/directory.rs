@@ -10,7 +10,7 @@ use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The choice of a start for a directory that has no log.
+/// The action to take at startup if the data directory has no log.
 #[derive(Clone, Debug)]
 pub(super) enum IfEmpty {
     Refuse,
@@ -75,7 +75,8 @@ pub(super) fn note_difference(dir: &Path, reason: &str) {
     }
 }
 
-/// A wrong file must leave the directory empty, so that the next start can take the right one.
+/// Validates a backup before it is restored, so that a wrong file leaves the directory empty for
+/// another attempt.
 fn check_backup(path: &Path, spec: &Spec) -> Result<(), Box<dyn Error>> {
     let unusable = |cause: String| format!("cannot restore {}: {cause}", path.display());
     let info = inspect_snapshot(path, &mut drop)?.info;

@@ -1,4 +1,4 @@
-//! A port that the system chooses, and keeps for a node that listens there later.
+//! Reserves an ephemeral port for a node that will listen on it later.
 
 use rustix::net::{
     AddressFamily, SocketFlags, SocketType, bind, getsockname, socket_with, sockopt,
@@ -7,15 +7,15 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::os::fd::OwnedFd;
 
-/// A bound socket that does not listen. While it is open, the system gives its port to no other
-/// socket that asks for a free one. A listener with `SO_REUSEADDR` can still name the port.
+/// A port reservation, held by a bound socket that does not listen. The kernel will not assign the
+/// port to anyone else, but a listener with `SO_REUSEADDR` can still bind it explicitly.
 pub(super) struct FreePort {
     _socket: OwnedFd,
     number: u16,
 }
 
 impl FreePort {
-    /// Takes a port at the first address of `host` that this machine has.
+    /// Reserves a port on the first address of `host` that can be bound.
     pub(super) fn reserve(host: &str) -> Result<Self, String> {
         let failed = |error| format!("cannot find a free port on {host}: {error}");
         let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
@@ -32,7 +32,7 @@ impl FreePort {
         };
         let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         bind(&socket, &address)?;
-        // Only now, so that the choice avoids ports that other such sockets hold.
+        // Set this after binding, so that the kernel avoids ports held by other reservations.
         sockopt::set_socket_reuseaddr(&socket, true)?;
         let number = SocketAddr::try_from(getsockname(&socket)?)?.port();
         Ok(Self {

@@ -15,7 +15,7 @@ use std::time::Duration;
 /// How long another voter may take to accept a connection.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
 
-/// Whether a node, or anything else, listens there.
+/// Returns whether anything accepts TCP connections at `endpoint`.
 #[must_use]
 pub fn accepts_connections(endpoint: &Endpoint) -> bool {
     let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
@@ -26,7 +26,7 @@ pub fn accepts_connections(endpoint: &Endpoint) -> bool {
 pub(super) fn recover(config: &ServerConfig, meta: &Meta) -> Result<(), Box<dyn Error>> {
     let log_dir = config.topic_dir();
     if meta.node_id != config.node_id || !log_dir.is_dir() {
-        // The start refuses the directory, or creates its log.
+        // Normal startup will reject the directory or create its log.
         return Ok(());
     }
     let _locks = [lock_dir(&config.log_dir)?, lock_log_dir(&log_dir)?];
@@ -77,7 +77,7 @@ pub(super) fn recover(config: &ServerConfig, meta: &Meta) -> Result<(), Box<dyn 
     Ok(())
 }
 
-/// As the log names them, or else the configuration.
+/// Returns the voters stored in the log, falling back to the configured ones.
 fn voters(config: &ServerConfig, remains: &Remains) -> Vec<(ReplicaKey, Option<Endpoint>)> {
     let Some(set) = &remains.survivor.voters else {
         let listed = config.voters.voters().iter();

@@ -1,4 +1,4 @@
-//! A whole quorum inside one process, for the tests of a program.
+//! An in-process quorum for application tests.
 
 use super::config::Config;
 use super::free_port::FreePort;
@@ -9,32 +9,34 @@ use tempfile::TempDir;
 
 const VOTERS_MAX: usize = 15;
 
-/// Voters on free ports of 127.0.0.1, with small files in a temporary directory on any file system.
-/// They begin their quorum at once. Dropping it stops them, and removes the directory.
+/// An in-process quorum for tests. Its voters use free ports on 127.0.0.1 and small files in a
+/// temporary directory on any file system, and bootstrap without delay. Dropping it stops the nodes
+/// and removes the directory.
 ///
-/// The nodes have the ids 1, 2, 3 and so on.
+/// Node ids start at 1.
 pub struct TestQuorum<S: StateMachine> {
     nodes: Vec<Node<S>>,
     configs: Vec<Config>,
-    /// Each port stays reserved while its node is stopped.
+    /// Reservations that keep each port available while its node is stopped.
     _ports: Vec<FreePort>,
     _dir: TempDir,
 }
 
 impl<S: StateMachine> TestQuorum<S> {
-    /// Starts `voters` nodes, each with a result of `state`. Returns when the quorum has begun.
+    /// Starts `voters` nodes, calling `state` to create each state machine. Returns once the quorum
+    /// serves reads.
     ///
     /// # Errors
     /// [`Error::Setup`] unless there are 1 to 15 voters, or if a node cannot start.
-    /// [`Error::Unavailable`] if the quorum has not begun after 10 s.
+    /// [`Error::Unavailable`] if the quorum is not ready after 10 s.
     pub fn start(voters: usize, state: impl FnMut() -> S) -> Result<Self, Error> {
         Self::start_with(voters, state, |config| config)
     }
 
-    /// The same, with further settings that `configure` gives to each node.
+    /// Starts a test quorum, passing each node's configuration through `configure`.
     ///
     /// # Errors
-    /// As [`start`](Self::start).
+    /// See [`start`](Self::start).
     pub fn start_with(
         voters: usize,
         mut state: impl FnMut() -> S,
@@ -74,7 +76,7 @@ impl<S: StateMachine> TestQuorum<S> {
         for (config, state) in quorum.configs.iter().zip(states).rev() {
             quorum.nodes.insert(0, Node::start(config.clone(), state)?);
         }
-        // Until then it needs all voters, so a test could not stop one.
+        // Wait for bootstrap, which needs all voters, so that the test may stop one afterwards.
         let reads = Vec::from_iter(quorum.nodes.iter().map(|node| node.read(|_| ())));
         for read in reads {
             read.wait()?;
@@ -82,28 +84,29 @@ impl<S: StateMachine> TestQuorum<S> {
         Ok(quorum)
     }
 
-    /// All nodes in the order of their ids, also those that have stopped.
+    /// Returns all nodes in id order, including stopped ones.
     #[must_use]
     pub fn nodes(&self) -> &[Node<S>] {
         &self.nodes
     }
 
-    /// The node with this id.
+    /// Returns the node with the given id.
     ///
     /// # Panics
-    /// If there is none.
+    /// Panics if there is no such node.
     #[must_use]
     pub fn node(&self, id: i32) -> &Node<S> {
         &self.nodes[self.place(id)]
     }
 
-    /// Stops the node `id` if it runs, and starts it again on its log and its port, with `state`.
+    /// Restarts node `id` with the state machine `state`, keeping its log and port. Stops the node
+    /// first if it is running.
     ///
     /// # Errors
-    /// As [`Node::start`].
+    /// See [`Node::start`].
     ///
     /// # Panics
-    /// If there is no such node.
+    /// Panics if there is no such node.
     pub fn restart(&mut self, id: i32, state: S) -> Result<&Node<S>, Error> {
         let place = self.place(id);
         // A node that has stopped by itself can start again too.
@@ -119,7 +122,8 @@ impl<S: StateMachine> TestQuorum<S> {
 }
 
 impl<S: StateMachine> Drop for TestQuorum<S> {
-    /// A clone of a node may outlive the quorum, but the node must not outlive its directory.
+    /// Stops all nodes explicitly, because a cloned handle could otherwise keep one running after
+    /// its directory is removed.
     fn drop(&mut self) {
         let stopping: Vec<_> = self.nodes.iter().map(Node::stop).collect();
         for stopped in stopping {

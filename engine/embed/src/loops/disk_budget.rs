@@ -1,11 +1,15 @@
-//! One budget for all background work on the disk: zeros, snapshots, replicas that catch up or load
-//! a snapshot, and the scrub.
+//! Throttles background disk work according to how much it delays commits.
 //!
-//! Its unit is the time that groups of the log lose. `delays.rs` compares each group beside such
-//! work with the groups that had the disk to themselves. All work then pauses for a multiple of
-//! that delay. So it runs freely where it delays no commit, and the disk's speed need not be known.
+//! An fsync waits for whatever else the disk is writing, so zero-filling, snapshots, replica
+//! catch-up and scrubbing all add commit latency. A fixed rate limit would be too strict for a fast
+//! disk and too lax for a slow one.
 //!
-//! Work that must keep up with the log does not pause while it is behind (`share.rs`).
+//! Instead, `delays.rs` compares each write group that overlapped background work with groups that
+//! did not. All background work then pauses for a multiple of the extra time. Work runs freely
+//! where it delays no commit, and the disk's speed need not be known.
+//!
+//! Pauses are bounded, and work that must keep up with the log skips them while it is behind
+//! (`share.rs`).
 
 pub(crate) mod delays;
 pub(crate) mod scrub;
@@ -18,23 +22,24 @@ use quorate_raft::Instant;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Background work may take one part in so many of the log's time.
+/// Background work pauses for this multiple of the delay that it caused.
 const PAUSE_PER_DELAY: i64 = 8;
 
-/// The longest pause. A disk that stalls by itself must not stop the work for long.
+/// Maximum pause, so that an unrelated disk stall cannot halt background work for long.
 const PAUSE_MAX_NS: u64 = 100_000_000;
 
-/// A pause that was not needed counts for this long. It evens out the noise of single groups.
+/// Maximum credit that background work accumulates while it causes no delay. The credit absorbs
+/// noise in individual write times.
 const SAVED_MAX_NS: u64 = 5_000_000;
 
-/// Counts the steps of one kind of work.
+/// Counters of started and finished background steps, used to detect overlap with log writes.
 #[derive(Debug, Default)]
 pub(crate) struct Steps {
     begun: AtomicU64,
     ended: AtomicU64,
 }
 
-/// A step runs until this is dropped.
+/// A guard that marks a background step as running until dropped.
 pub(crate) struct Step<'a>(&'a Steps);
 
 impl Steps {
@@ -47,7 +52,7 @@ impl Steps {
         self.ended.load(Relaxed)
     }
 
-    /// Whether a step has run since [`Self::ended`] was `ended`.
+    /// Returns whether any step has been active since [`Self::ended`] returned `ended`.
     fn has_run_since(&self, ended: u64) -> bool {
         self.begun.load(Relaxed) != ended
     }
@@ -59,20 +64,22 @@ impl Drop for Step<'_> {
     }
 }
 
-/// The log's loop and the background threads share it without a lock.
+/// The lock-free throttling state shared by the log writer and the background threads.
 #[derive(Debug, Default)]
 pub(crate) struct DiskBudget {
     clock: Clock,
     pub zeros: Steps,
-    /// All other work.
+    /// Step counters for all background work other than zero-filling.
     pub others: Steps,
-    /// Only the log's loop writes these two.
+    /// The time until which background work pauses. Only the log writer's loop updates this field
+    /// and `log_bytes`.
     pause_end_ns: AtomicU64,
     log_bytes: AtomicU64,
 }
 
 impl DiskBudget {
-    /// A group beside background work took so much longer than usual. It may have been faster.
+    /// Extends the pause in proportion to a write group's extra latency. A negative `delay_ns`
+    /// shortens it.
     fn charge(&self, now: Instant, delay_ns: i64) {
         let from = self.pause_end_ns.load(Relaxed);
         let from = from.max(now.0.saturating_sub(SAVED_MAX_NS));
@@ -84,7 +91,7 @@ impl DiskBudget {
         Duration::from_nanos(self.pause_end_ns.load(Relaxed).saturating_sub(now.0))
     }
 
-    /// The time until background work may continue.
+    /// Returns the time until background work may continue.
     pub(crate) fn pause(&self) -> Duration {
         self.pause_at(self.clock.instant())
     }

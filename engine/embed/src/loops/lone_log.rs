@@ -1,8 +1,7 @@
-//! The storage engine without a node around it: log writer, ring and background thread as a node
-//! uses them, driven by the calling thread. For the flush probe and for benches.
+//! A standalone log for the flush probe and benchmarks.
 //!
-//! It knows no quorum and serves nobody; records are whatever its caller appends, of no idempotent
-//! producer.
+//! It uses the same log writer, ring and background threads as a node, but is driven by the calling
+//! thread. There is no replication and no tracking of idempotent producers.
 
 use crate::loops::background::{Background, BackgroundCounts, Done};
 use crate::loops::log_loop::{LogCommand, LogDriver};
@@ -30,10 +29,10 @@ const OPS: DiskOps = DiskOps {
     flush: 3,
 };
 
-/// Why there is no log, or no more of it.
+/// An error from opening or writing a standalone log.
 #[derive(Debug, Error)]
 pub enum LoneLogError {
-    /// It can't be opened.
+    /// The log could not be opened.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
     /// The disk failed.
@@ -47,7 +46,7 @@ pub enum LoneLogError {
     Os(#[from] io::Error),
 }
 
-/// A log and what drives it.
+/// A standalone, unreplicated log that the calling thread drives.
 pub struct LoneLog {
     ring: Ring,
     clock: Clock,
@@ -63,7 +62,7 @@ pub struct LoneLog {
 }
 
 impl LoneLog {
-    /// Opens the log of `config`, or creates it, to be written by `method` on `engine`.
+    /// Opens or creates a log that uses the given I/O engine and flush method.
     ///
     /// # Errors
     /// See [`LoneLogError`].
@@ -107,25 +106,25 @@ impl LoneLog {
         })
     }
 
-    /// What opening it found.
+    /// Returns the recovery report from opening the log.
     #[must_use]
     pub fn report(&self) -> &RecoveryReport {
         &self.report
     }
 
-    /// Gives `batch` the next offset, writing it into its header, and appends it.
+    /// Stamps `batch` with the next offset and appends it.
     ///
     /// # Panics
-    /// If it is not a whole batch.
+    /// Panics if the batch is incomplete.
     pub fn append(&mut self, mut batch: Vec<u8>) {
         stamp(&mut batch, self.appended, EPOCH);
         self.append_stamped(batch.into());
     }
 
-    /// Appends a batch that has the next offset and the epoch 1 already.
+    /// Appends a batch that is already stamped with the next offset and epoch 1.
     ///
     /// # Panics
-    /// If it has not.
+    /// Panics if the batch is not stamped that way.
     pub fn append_stamped(&mut self, bytes: Bytes) {
         let header = BatchHeader::parse(&bytes).expect("a whole batch");
         let batch = StampedBatch {
@@ -138,10 +137,10 @@ impl LoneLog {
         self.driver.on_command(LogCommand::Append(batch));
     }
 
-    /// One turn: starts what can start, waits, takes in what ended.
+    /// Runs one iteration: starts pending I/O, waits and handles completions.
     ///
     /// # Errors
-    /// If the disk or the ring failed; final.
+    /// Returns disk and ring failures, which are fatal.
     pub fn turn(&mut self, wait: Wait) -> Result<(), LoneLogError> {
         self.driver.start_io(&mut self.ring, self.clock.instant());
         let mut completions = std::mem::take(&mut self.completions);
@@ -167,23 +166,23 @@ impl LoneLog {
         }
     }
 
-    /// Turns until the next segment is prepared.
+    /// Blocks until the next segment is preallocated.
     ///
     /// # Errors
-    /// As [`Self::turn`].
+    /// See [`Self::turn`].
     pub fn prepare(&mut self) -> Result<(), LoneLogError> {
         while !self.driver.has_spare() {
-            // The zeros may pause.
+            // Zero-filling may be paused, and then no completion would end the wait.
             let timeout = Some(std::time::Duration::from_millis(10));
             self.turn(Wait::Until { timeout })?;
         }
         Ok(())
     }
 
-    /// Turns until all that was appended is durable.
+    /// Blocks until all appended records are durable.
     ///
     /// # Errors
-    /// As [`Self::turn`].
+    /// See [`Self::turn`].
     pub fn flush(&mut self) -> Result<(), LoneLogError> {
         while self.flushed < self.appended {
             self.turn(Wait::Until { timeout: None })?;
@@ -191,10 +190,10 @@ impl LoneLog {
         Ok(())
     }
 
-    /// Flushes, seals, and marks the clean stop.
+    /// Flushes and seals the log, and records a clean shutdown.
     ///
     /// # Errors
-    /// As [`Self::turn`].
+    /// See [`Self::turn`].
     pub fn close(mut self) -> Result<(), LoneLogError> {
         let producers = self.producers.snapshot(self.appended);
         self.driver.on_command(LogCommand::Close(Some(producers)));
@@ -204,37 +203,37 @@ impl LoneLog {
         Ok(())
     }
 
-    /// Whether the segment after the active one is prepared.
+    /// Returns whether the next segment has been preallocated.
     #[must_use]
     pub fn has_spare(&self) -> bool {
         self.driver.has_spare()
     }
 
-    /// Segments that ended since it was opened.
+    /// Returns the number of segment rolls since the log was opened.
     #[must_use]
     pub fn rolls(&self) -> u64 {
         self.driver.stats().rolls
     }
 
-    /// End of what was appended (exclusive).
+    /// Returns the exclusive end offset of the appended records.
     #[must_use]
     pub fn appended_end(&self) -> Offset {
         self.appended
     }
 
-    /// End of what is durable (exclusive).
+    /// Returns the exclusive end offset of the durable records.
     #[must_use]
     pub fn flushed_end(&self) -> Offset {
         self.flushed
     }
 
-    /// What its ring did.
+    /// Returns the ring's activity counters.
     #[must_use]
     pub fn counters(&self) -> Counters {
         self.ring.counters()
     }
 
-    /// What a node would show of it.
+    /// Returns the log's metrics.
     #[must_use]
     pub fn metrics(&self) -> &LogMetrics {
         &self.metrics

@@ -4,16 +4,16 @@ use crossbeam_queue::ArrayQueue;
 use quorate_ring::Waker;
 use std::sync::Arc;
 
-/// Where results of one kind go, and how to wake who reads them.
+/// A bounded, lock-free queue that wakes the receiving loop on each send.
 pub struct Mailbox<T> {
     queue: ArrayQueue<T>,
-    /// Emptied messages on their way back to the sender.
+    /// Drained messages whose allocations the sender can reuse.
     spare: ArrayQueue<T>,
     waker: Waker,
 }
 
 impl<T> Mailbox<T> {
-    /// A mailbox of `capacity` for the loop behind `waker`.
+    /// Creates a mailbox that holds `capacity` messages and wakes the receiver through `waker`.
     #[must_use]
     pub fn new(capacity: usize, waker: Waker) -> Arc<Self> {
         Arc::new(Self {
@@ -23,17 +23,18 @@ impl<T> Mailbox<T> {
         })
     }
 
-    /// Puts a message in and wakes the reader; gives it back if the box is full.
+    /// Queues a message and wakes the receiver.
     ///
     /// # Errors
-    /// The message, if the box is full.
+    /// Returns the message if the mailbox is full.
     pub fn send(&self, message: T) -> Result<(), T> {
         let sent = self.queue.push(message);
         self.waker.wake();
         sent
     }
 
-    /// Sends what has gathered in `place`, unless the box is full. Returns whether it did.
+    /// Sends the batch in `place` and replaces it with an empty one. If the mailbox is full, leaves
+    /// it unchanged and returns `false`.
     pub(crate) fn send_from(&self, place: &mut T) -> bool
     where
         T: Default,
@@ -47,12 +48,12 @@ impl<T> Mailbox<T> {
         let _ = self.spare.push(empty);
     }
 
-    /// Has the reader look, though there is no message.
+    /// Wakes the receiver without sending a message.
     pub fn wake(&self) {
         self.waker.wake();
     }
 
-    /// The next message, if any.
+    /// Returns the next message, if any.
     #[must_use]
     #[inline]
     pub fn receive(&self) -> Option<T> {
@@ -68,7 +69,7 @@ impl<T> Mailbox<T> {
         self.queue.is_empty()
     }
 
-    /// Messages that wait to be received.
+    /// Returns the number of queued messages.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.queue.len()

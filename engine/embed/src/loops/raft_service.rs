@@ -1,5 +1,8 @@
-//! Serves the raft APIs of the controller listener: frames' requests to the core, its responses
-//! back.
+//! Translates between wire messages on the controller listener and the Raft core.
+//!
+//! The core knows nothing about sockets and may hold a Fetch before responding. Each request
+//! therefore gets a token, which maps the response back to its connection. Messages between Quorate
+//! nodes also carry a stamp that identifies the sender's log history.
 
 use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
@@ -11,44 +14,44 @@ use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse, LeaderEndpoint};
 use std::sync::Arc;
 
-/// Raft requests that get no response yet, by the token the core knows them by.
+/// Routes Raft requests to the core and tracks their connections until it responds.
 pub struct RaftService {
     identity: Arc<Identity>,
     waiting: HashMap<RequestToken, Origin>,
     next_token: u64,
     senders: HashMap<ConnectionId, Sender>,
-    /// The stamp for responses to Quorate nodes.
+    /// This node's log history stamp, attached to responses to Quorate peers.
     own_stamp: Option<Stamp>,
     template: FetchTemplate<quorate_raft::FetchResponse>,
     stages: Arc<ReplicationStages>,
 }
 
-/// The facts about the node behind a connection.
+/// Information about the peer on an inbound connection.
 #[derive(Default)]
 pub(crate) struct Sender {
-    /// Present if it introduced itself.
+    /// The peer's process identity, if it announced one.
     pub process: Option<Introduction>,
-    /// The client listeners that it has named, until the core hears them.
+    /// The client listeners that the peer announced, held until the core accepts a request from it.
     pub listeners: Option<Vec<LeaderEndpoint>>,
-    /// Of a Quorate node: the stamp of its last request, or what stands for it.
+    /// The log history stamp of a Quorate peer's last request, or the one implied by its handshake.
     pub stamp: Option<Stamp>,
-    /// When it was last sent records, until they are acknowledged.
+    /// The time at which unacknowledged records were last sent to the peer.
     sent_at: Option<Instant>,
 }
 
-/// What becomes of a request on a controller listener.
+/// The routing decision for a request on a controller listener.
 #[derive(Debug)]
 pub enum Routed {
-    /// For the core.
+    /// A request to pass to the Raft core.
     Raft(RequestToken, Request),
-    /// Refused before it reached the core.
+    /// The error response for a request that was rejected before reaching the core.
     Refused(ApiResponse),
-    /// Not a raft request.
+    /// A request that the Raft core does not handle.
     Other(ApiRequest),
 }
 
 impl RaftService {
-    /// Nothing waits yet.
+    /// Creates a service with no pending requests.
     #[must_use]
     pub fn new(identity: Arc<Identity>, stages: Arc<ReplicationStages>) -> Self {
         Self {
@@ -63,25 +66,25 @@ impl RaftService {
         }
     }
 
-    /// Who this node is.
+    /// Returns this node's identity.
     #[must_use]
     pub fn identity(&self) -> Arc<Identity> {
         Arc::clone(&self.identity)
     }
 
-    /// This node has taken the cluster id of its quorum.
+    /// Replaces the node's identity after it has adopted the quorum's cluster id.
     pub(crate) fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
         self.template = FetchTemplate::default();
     }
 
-    /// `cluster.id` of this node.
+    /// Returns this node's `cluster.id`.
     #[must_use]
     pub fn cluster_id(&self) -> &str {
         &self.identity.cluster_id
     }
 
-    /// Routes a request. One that is not for the core is taken out of its place.
+    /// Decides who handles a request. For `Routed::Other`, the request is moved out of `request`.
     #[inline]
     pub(crate) fn route(&mut self, origin: &Origin, request: &mut ApiRequest) -> Routed {
         let stamp = match &*request {
@@ -120,7 +123,7 @@ impl RaftService {
         request: ApiRequest,
     ) -> Routed {
         match &request {
-            // The core never sees a repair. Batches of another history must not be mixed in.
+            // Repair Fetches bypass the core, so the history check must happen here.
             ApiRequest::Fetch(_)
                 if (self.own_stamp.zip(stamp)).is_some_and(|(own, its)| may_differ(&own, &its)) =>
             {
@@ -141,18 +144,19 @@ impl RaftService {
         Routed::Other(request)
     }
 
-    /// The Quorate node behind a connection.
+    /// Returns information about the Quorate peer on a connection.
     pub(crate) fn node_of(&self, connection: ConnectionId) -> Option<&Sender> {
         self.senders.get(&connection)
     }
 
-    /// The process behind a connection, if it introduced itself.
+    /// Returns the process identity announced on a connection, if any.
     #[must_use]
     pub fn sender(&self, connection: ConnectionId) -> Option<&Introduction> {
         self.node_of(connection)?.process.as_ref()
     }
 
-    /// The process behind a connection and its client listeners, once after its introduction.
+    /// Takes the client listeners that a peer announced, if `is_heard` accepts the peer. They are
+    /// returned only once.
     pub(crate) fn take_listeners(
         &mut self,
         connection: ConnectionId,
@@ -163,12 +167,13 @@ impl RaftService {
         Some((process, sender.listeners.take()?))
     }
 
-    /// Puts this stamp on all further responses to Quorate nodes, and compares repairs with it.
+    /// Sets the log history stamp that is attached to responses and checked against repair
+    /// requests.
     pub(crate) fn set_stamp(&mut self, stamp: Option<Stamp>) {
         self.own_stamp = stamp;
     }
 
-    /// Forgets the processes behind connections that are gone.
+    /// Removes and returns the peer identities of closed connections.
     pub fn take_senders(&mut self, gone: &[ConnectionId]) -> Vec<Introduction> {
         let senders = gone.iter();
         senders
@@ -176,15 +181,14 @@ impl RaftService {
             .collect()
     }
 
-    /// Forgets the requests of connections that are gone: the tokens that the core need not
-    /// respond.
+    /// Removes the pending requests of closed connections and returns their tokens.
     pub fn forget(&mut self, gone: &[ConnectionId]) -> Vec<RequestToken> {
         let is_gone = |_: &RequestToken, origin: &mut Origin| gone.contains(&origin.connection);
         let forgotten = self.waiting.extract_if(is_gone);
         forgotten.map(|(token, _)| token).collect()
     }
 
-    /// Sends the core's response to the requester, unless that is gone.
+    /// Sends the core's response, unless the requester has disconnected.
     #[inline]
     pub(crate) fn send(
         &mut self,
@@ -238,8 +242,8 @@ impl RaftService {
 }
 
 impl Sender {
-    /// Between a response with records and the Fetch that acknowledges them lies the way there and
-    /// back, and the work that the follower tells of.
+    /// Records the network round trip: the time from sending records to the acknowledging Fetch,
+    /// minus the follower's reported processing time.
     fn measure_wire(&mut self, origin: &Origin, request: &ApiRequest, stages: &ReplicationStages) {
         if let Some(worked_us) = raft_wire::worked_us(request)
             && let Some(sent_at) = self.sent_at.take()
@@ -250,7 +254,8 @@ impl Sender {
     }
 }
 
-/// Whether the log that asks for a repair may have another history. One without an id may.
+/// Returns whether a node requesting a repair may have a different log history, which includes
+/// having no history id.
 fn may_differ(own: &Stamp, asking: &Stamp) -> bool {
     let is_unnamed = !asking.is_older && !asking.history.is_known();
     own.contradicts(asking) || is_unnamed && own.history.is_known()

@@ -1,4 +1,4 @@
-//! How a loop waits.
+//! The wait strategy shared by the raft, log and client loops.
 
 use quorate_ring::Wait;
 use std::time::Duration;
@@ -8,15 +8,15 @@ use std::time::Duration;
 pub enum WaitKind {
     /// Sleeps in the kernel at once.
     Block,
-    /// Looks at the queue for a bounded time first.
+    /// Busy-polls for a limited time before sleeping.
     Adaptive {
-        /// The bound; 50 us or less.
+        /// Maximum spin time, which should not exceed 50 us.
         spin: Duration,
     },
 }
 
 impl WaitKind {
-    /// Waiting for at most `timeout`.
+    /// Returns the ring's wait mode for this strategy and `timeout`.
     #[must_use]
     pub fn until(self, timeout: Option<Duration>) -> Wait {
         match self {

@@ -1,4 +1,4 @@
-//! Warns of records that each user of the machine can read. Older releases wrote such files.
+//! Warns about world-readable record files, which older releases created.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 const OTHERS_READ: u32 = 0o004;
 const OTHERS_ENTER: u32 = 0o001;
 
-/// The ends of the names of files that have records, or will get some.
+/// Name suffixes of files that contain or will contain records.
 const WITH_RECORDS: [&str; 3] = [".log", ".checkpoint", "segment.spare"];
 
-/// `log`: the folder of the log in the data directory `dir`.
+/// Warns if the log directory `log`, inside the data directory `dir`, has world-readable records.
 pub(crate) fn warn_of_readable_records(dir: &Path, log: &Path) {
     if let Some(file) = readable_file(log).filter(|_| allows(dir, OTHERS_ENTER)) {
         tracing::warn!(
@@ -25,7 +25,8 @@ fn allows(path: &Path, right: u32) -> bool {
     fs::metadata(path).is_ok_and(|found| found.permissions().mode() & right != 0)
 }
 
-/// `quorate recover` keeps the old log in a folder inside the new one.
+/// Finds a world-readable record file. The search is recursive because `quorate recover` keeps the
+/// old log in a subdirectory.
 fn readable_file(folder: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(folder).ok();
     let entries = entries.filter(|_| allows(folder, OTHERS_ENTER))?;

@@ -10,7 +10,7 @@ use quorate_storage::{DataDirError, FsKind, check_data_dir};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// When a file system may lose acknowledged records.
+/// A way in which a file system may lose acknowledged records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Risk {
     Container,
@@ -61,20 +61,21 @@ impl Risk {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct FileSystem {
-    /// Its type, such as `ext4` or `overlayfs`.
+    /// The file system type, such as `ext4` or `overlayfs`.
     pub name: String,
-    /// When it may lose acknowledged records, such as `lost_at_reboot`. `None` if it keeps them.
-    /// docs/operations.md lists the values.
+    /// The way acknowledged records may be lost, or `None` if they are durable. One of
+    /// `lost_with_container`, `lost_at_reboot`, `fsync_ignored`, `fsync_unverified` and
+    /// `copy_on_write`.
     pub risk: Option<&'static str>,
     warning: Option<String>,
 }
 
 impl FileSystem {
-    /// Checks the data directory of `config`, and the folder in it that holds the log: another file
-    /// system may be mounted there. Returns the one with a risk, if there is one.
+    /// Checks the file systems of the data directory and its log subdirectory, which may be
+    /// different mounts. Returns the one with a durability risk, if any.
     ///
     /// # Errors
-    /// It has a risk that `takes_any` must allow, or it cannot be written.
+    /// Fails if a directory is not writable, or has a risk that requires `takes_any`.
     #[doc(hidden)]
     pub fn check(config: &ServerConfig, takes_any: bool) -> Result<Self, DataDirError> {
         let of_dir = || Self::of(&config.log_dir, takes_any);
@@ -89,7 +90,8 @@ impl FileSystem {
         })
     }
 
-    /// Refuses a directory that [`Self::check`] would refuse for its type, before it is created.
+    /// Rejects an unsuitable file system before `dir` is created, by checking its nearest existing
+    /// ancestor.
     pub(crate) fn check_parent(dir: &Path, takes_any: bool) -> Result<(), DataDirError> {
         let Some(parent) = existing_part(dir) else {
             return Ok(());
@@ -134,7 +136,7 @@ impl FileSystem {
         }
     }
 
-    /// Logs what is not guaranteed, if anything.
+    /// Logs a warning if the file system has a durability risk.
     #[doc(hidden)]
     pub fn warn(&self) {
         if let Some(warning) = &self.warning {
@@ -147,7 +149,7 @@ fn needs_key(risk: Option<Risk>) -> bool {
     risk.is_some_and(|risk| risk != Risk::Container)
 }
 
-/// The risk that the type of a file system and its mount show.
+/// Returns the durability risk implied by the file system type and mount options.
 fn risk_of(kind: FsKind, dir: &Path) -> Option<Risk> {
     Some(match kind {
         FsKind::Ext4 | FsKind::Xfs | FsKind::F2fs | FsKind::Btrfs => return None,
@@ -161,7 +163,7 @@ fn risk_of(kind: FsKind, dir: &Path) -> Option<Risk> {
     })
 }
 
-/// The longest beginning of `dir` that exists.
+/// Returns `dir` or its nearest ancestor that exists.
 fn existing_part(dir: &Path) -> Option<PathBuf> {
     let dir = std::path::absolute(dir).ok()?;
     dir.ancestors()

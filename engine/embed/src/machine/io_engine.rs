@@ -1,23 +1,23 @@
-//! Which engine the node's rings stand on: what the host offers decides, within what `io.engine`
-//! allows. Decided once, before anything on disk is touched; nothing changes over later.
+//! Chooses between io_uring and the thread-based engine, from `io.engine` and the host's
+//! capabilities. This happens once, before anything on disk is touched.
 
 use quorate_config::IoEngine;
 use quorate_ring::{Engine, RingError};
 use thiserror::Error;
 
-/// io_uring is asked for and not to be had.
+/// The error returned when io_uring is required but unavailable.
 #[derive(Debug, Error)]
 #[error("{source}. With io.engine=auto or threads the node runs without io_uring, but more slowly")]
 pub struct NoUring {
-    /// Why not, and what to do about it.
+    /// The underlying error, including advice for the operator.
     source: RingError,
 }
 
-/// The engine for all rings of this process. Warns, once, when `Auto` has to do without io_uring.
+/// Selects the I/O engine, and warns if `Auto` falls back to threads.
 ///
 /// # Errors
-/// `Uring` on a host that does not offer it; any other failure to open a ring, such as no more
-/// file descriptors, unless threads are asked for.
+/// Fails if `Uring` is requested but unavailable. `Auto` also fails on unrelated errors, such as
+/// running out of file descriptors.
 pub fn choose(wanted: IoEngine) -> Result<Engine, NoUring> {
     match wanted {
         IoEngine::Threads => Ok(Engine::Threads),

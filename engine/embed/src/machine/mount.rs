@@ -32,21 +32,22 @@ pub fn warn_of_barriers(dirs: &[&Path]) {
     }
 }
 
-/// Whether the start of a write in `dir` can wait for the disk. ext4 puts the file's new time into
-/// its journal at once, unless it is mounted with `lazytime`. An unknown mount counts as such.
+/// Returns whether submitting a write in `dir` may block on the disk. ext4 journals the
+/// modification time immediately unless mounted with `lazytime`. Unknown mounts are assumed to
+/// block.
 #[doc(hidden)]
 #[must_use]
 pub fn may_block_in_writes(dir: &Path) -> bool {
     mount_id(dir).is_none_or(|id| journals_times(&table(), &id))
 }
 
-/// Whether the overlay that holds `dir` ignores each fsync; `None` if its options are unknown.
+/// Returns whether the overlay mount of `dir` ignores fsync, or `None` if its options are unknown.
 pub(super) fn is_volatile(dir: &Path) -> Option<bool> {
     let (table, id) = (table(), mount_id(dir)?);
     Some(options(&table, &id)?.any(|option| VOLATILE.contains(&option)))
 }
 
-/// Whether two directories are known to be on one mount.
+/// Returns whether two directories are known to be on the same mount.
 pub(super) fn is_same(one: &Path, other: &Path) -> bool {
     mount_id(one).is_some_and(|id| Some(id) == mount_id(other))
 }
@@ -59,7 +60,7 @@ fn journals_times(table: &str, id: &str) -> bool {
         })
 }
 
-/// The kernel knows the mount of an open directory, also behind links and bind mounts.
+/// Returns the kernel's mount id for `dir`, which accounts for symlinks and bind mounts.
 fn mount_id(dir: &Path) -> Option<String> {
     let dir = File::open(dir).ok()?;
     let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", dir.as_raw_fd())).ok()?;
@@ -72,7 +73,8 @@ fn table() -> String {
     String::from_utf8_lossy(&table).into_owned()
 }
 
-/// A line of `table` begins with the id and ends with the options (proc_pid_mountinfo(5)).
+/// Returns the mountinfo line for mount `id`. It starts with the id and ends with the options
+/// (proc_pid_mountinfo(5)).
 fn line<'a>(table: &'a str, id: &str) -> Option<&'a str> {
     (table.lines()).find(|line| line.split(' ').next() == Some(id))
 }

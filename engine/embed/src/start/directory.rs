@@ -16,11 +16,11 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-/// The configuration for commands that work on the directory, such as `quorate recover`.
+/// Name of the generated configuration file for offline commands such as `quorate recover`.
 const COMMANDS_FILE: &str = "commands.properties";
 
-/// Formats the directory unless it has an identity. Its log begins with `backup`, if there is one.
-/// A wrong file system or a port in use leaves everything as it was.
+/// Formats the data directory unless it is already formatted, restoring `backup` if given. Changes
+/// nothing if the file system is unsuitable or a port is in use.
 pub(crate) fn format_if_empty(
     config: &ServerConfig,
     backup: Option<&Path>,
@@ -68,7 +68,7 @@ pub(crate) fn format_if_empty(
     Ok(())
 }
 
-/// Other users get no access to the records.
+/// Creates the data directory with mode 0750, so that records are not world-readable.
 fn create(dir: &Path) -> Result<(), FormatError> {
     let parent = dir.parent().map_or(Ok(()), fs::create_dir_all);
     let created = parent.and_then(|()| DirBuilder::new().recursive(true).mode(0o750).create(dir));
@@ -79,7 +79,8 @@ fn create(dir: &Path) -> Result<(), FormatError> {
     })
 }
 
-/// Writes the keys that offline commands need. Such a node may have no configuration file.
+/// Writes the configuration that offline commands need, since the node may have no configuration
+/// file.
 pub(super) fn describe(config: &ServerConfig) {
     let own = config.raft_listener();
     let voters = config

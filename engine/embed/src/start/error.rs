@@ -10,29 +10,29 @@ use quorate_storage::{DataDirError, LockError, RecoveryError, StateFileError};
 use std::io;
 use std::path::PathBuf;
 
-/// Why a node could not start, or had to stop.
+/// An error that prevented a node from starting or forced it to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// io_uring is asked for and not to be had.
+    /// io_uring is required but unavailable.
     #[error(transparent)]
     NoUring(#[from] NoUring),
     /// A ring can't be opened.
     #[error(transparent)]
     Ring(#[from] RingError),
-    /// The directory is not formatted, or belongs to somebody else.
+    /// The data directory is not formatted, or belongs to another node.
     #[error(transparent)]
     Format(#[from] FormatError),
     /// The directory's file system can't hold a log.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The kernel keeps files of this process smaller than a segment.
+    /// The process's file size limit is smaller than a segment.
     #[error(
         "the file size limit of this process (RLIMIT_FSIZE) is {limit} bytes, but a log segment \
          needs {needed}. Raise the limit (`ulimit -f`, systemd's LimitFSIZE=) or reduce \
          metadata.log.segment.bytes"
     )]
     FileSizeLimit {
-        /// The limit.
+        /// The value of `RLIMIT_FSIZE`, in bytes.
         limit: u64,
         /// Length of a segment's file.
         needed: u64,
@@ -54,9 +54,9 @@ pub enum ServerError {
     Listen {
         /// The listener's name.
         name: String,
-        /// Where.
+        /// The bind address.
         address: String,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
     /// A certificate, a user or a rule can't be used.
@@ -64,7 +64,7 @@ pub enum ServerError {
     Security {
         /// The configuration file.
         config: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: SecurityError,
     },
     /// The admin listener can't be bound.
@@ -73,20 +73,20 @@ pub enum ServerError {
          different values of admin.listener; `none` disables it"
     )]
     ListenAdmin {
-        /// Where.
+        /// The bind address.
         address: String,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
     /// A thread or a signal handler can't be set up.
     #[error("cannot {what}: {source}")]
     Os {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The log names voters without an address, or an id twice.
+    /// A voter set in the log has a missing address or a duplicate id.
     #[error(
         "the log names voters at offset {offset} that this release cannot read. Start the node \
          with the release that wrote the log"
@@ -104,7 +104,7 @@ pub enum ServerError {
          was not handed over"
     )]
     Hurried {
-        /// Its number.
+        /// The signal number.
         signal: i32,
     },
     /// A bug: a thread panicked. Its message is in the log.
@@ -116,14 +116,14 @@ pub enum ServerError {
 }
 
 impl ServerError {
-    /// For `map_err`: the operating system has refused to do `what`.
+    /// Returns a `map_err` adapter that wraps an I/O error from the operation `what`.
     pub(crate) fn os(what: &'static str) -> impl Fn(io::Error) -> Self + Copy {
         move |source| Self::Os { what, source }
     }
 
-    /// With what the process ends: 3 if the node ran and its disk or its ring failed, so that a
-    /// supervisor can tell it from what a new start would not change; what a shell shows for the
-    /// signal that cut a stop short; else 1.
+    /// Returns the process exit code. It is 3 for a disk or ring failure at runtime, so that a
+    /// supervisor can tell that a restart may help. It is 128 plus the signal number for an
+    /// interrupted shutdown, and 1 otherwise.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {

@@ -1,10 +1,11 @@
-//! Which flush method a disk is best served by: tried out by `quorate format`, once, with the very
-//! engine that will write the log, and stored beside the log for every start after.
+//! Finds the fastest flush method for a disk.
 //!
-//! Each method is tried on an idle machine and with a busy thread on every CPU, since what wins in
-//! the one case may lose by far in the other. The methods take turns in short blocks, so that
-//! whatever else the machine does hits all alike. It decides nothing that is about safety: a group
-//! is as durable by each method.
+//! `quorate format` benchmarks each method with the real log writer and stores the choice for later
+//! starts. It measures both on an idle machine and with all CPUs busy, because the winner in one
+//! case may lose badly in the other. The methods alternate in short rounds, so that outside noise
+//! affects them equally.
+//!
+//! The choice affects only speed, since all methods are equally durable.
 
 use crate::loops::lone_log::{LoneLog, LoneLogError};
 use quorate_config::ServerConfig;
@@ -25,76 +26,76 @@ use thiserror::Error;
 /// Name of the file in `log.dirs` that holds the result.
 pub const FILE_NAME: &str = "flush-method";
 
-/// Where the probe writes, in the log's directory.
+/// Name of the probe's scratch directory.
 const SCRATCH_NAME: &str = "flush-probe.tmp";
 
-/// How long `quorate format` measures, idle and again busy. With opening the logs it stays below
-/// two seconds.
+/// Duration of each of the probe's two phases, idle and busy. The whole probe takes under two
+/// seconds.
 pub const MEASURED: Duration = Duration::from_millis(750);
 
-/// Groups that a method writes before it is the next one's turn.
+/// Number of write groups that each method writes per round.
 const BLOCK_GROUPS: usize = 8;
 
-/// Another method than the default must be better by this factor: less is noise.
+/// Latency ratio below which another method replaces the default. Smaller gains are noise.
 const BETTER_BY: f64 = 0.9;
 
-/// Room for far more groups than can be written in the time: the log never rolls.
+/// Segment size for the probe, large enough that the log never rolls.
 const SEGMENT_BYTES: u64 = 4 * 1024 * 1024;
 
-/// What a method came to. Times in microseconds, of a group of one record of 256 bytes.
+/// The measured latencies of one flush method, in microseconds per write of a 256-byte record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
     /// The method's name.
     pub method: String,
-    /// Groups that were written, idle and busy together.
+    /// Number of write groups measured in both phases.
     pub groups: u64,
-    /// Median, idle.
+    /// Median latency on an idle machine.
     pub idle_p50_us: f64,
-    /// 99th percentile, idle.
+    /// 99th percentile latency on an idle machine.
     pub idle_p99_us: f64,
-    /// Median, with a busy thread on each CPU.
+    /// Median latency with all CPUs busy.
     pub busy_p50_us: f64,
-    /// 99th percentile, busy.
+    /// 99th percentile latency with all CPUs busy.
     pub busy_p99_us: f64,
 }
 
-/// The result for one device.
+/// The flush method chosen for a device, with the supporting measurements.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Choice {
     /// The method to use.
     pub method: String,
     /// The device it was measured on, `major:minor`.
     pub device: String,
-    /// What was measured; empty if the method was given.
+    /// The measurements, or empty if the method was set explicitly.
     #[serde(default)]
     pub rows: Vec<Row>,
 }
 
-/// Why there is no result.
+/// An error from running the flush probe or accessing its result file.
 #[derive(Debug, Error)]
 pub enum ProbeError {
-    /// The engine did not work.
+    /// The probe's log could not be opened or written.
     #[error("cannot measure flush methods in {}: {source}", dir.display())]
     Log {
         /// The directory.
         dir: PathBuf,
-        /// What went wrong.
+        /// The underlying error.
         source: LoneLogError,
     },
     /// A file can't be read or written.
     #[error("cannot {what} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On what.
+        /// The path involved.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl ProbeError {
-    /// Whether nothing was tried, since a ring could not be opened.
+    /// Returns whether the probe failed because no ring could be opened.
     #[must_use]
     pub fn lacks_ring(&self) -> bool {
         let source = match self {
@@ -110,8 +111,8 @@ fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ProbeErr
     move |source| ProbeError::Io { what, path, source }
 }
 
-/// The method for a node: what its configuration says, else what is stored for this device, else
-/// the default. Says in the log why a stored one is not used.
+/// Returns the configured flush method, or else the one stored for this device, or else the
+/// default. Warns if a stored choice is unusable.
 #[must_use]
 pub fn choose(config: &ServerConfig) -> FlushMethod {
     if let Some(method) = config.flush_method {
@@ -143,10 +144,10 @@ pub fn choose(config: &ServerConfig) -> FlushMethod {
     }
 }
 
-/// The result that is stored in `dir`, if there is one.
+/// Reads the probe result stored in `dir`, if any.
 ///
 /// # Errors
-/// If the file is there and can't be read as one.
+/// Fails if the file exists but is unreadable or malformed.
 pub fn read(dir: &Path) -> Result<Option<Choice>, ProbeError> {
     let path = dir.join(FILE_NAME);
     let text = match fs::read(&path) {
@@ -158,20 +159,20 @@ pub fn read(dir: &Path) -> Result<Option<Choice>, ProbeError> {
     choice.map(Some).map_err(failed("read", &path))
 }
 
-/// Stores the result in `dir`, durably.
+/// Stores the probe result durably in `dir`.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any file system error.
 pub fn write(dir: &Path, choice: &Choice) -> Result<(), ProbeError> {
     let mut text = serde_json::to_string_pretty(choice).expect("plain values");
     text.push('\n');
     write_durably(dir, FILE_NAME, text.as_bytes()).map_err(failed("write", &dir.join(FILE_NAME)))
 }
 
-/// The device that `dir` is on.
+/// Returns the `major:minor` number of the device that holds `dir`.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any file system error.
 pub fn device_of(dir: &Path) -> Result<String, ProbeError> {
     let stat = fs::metadata(dir).map_err(failed("read the device of", dir))?;
     let device = stat.dev();
@@ -179,11 +180,11 @@ pub fn device_of(dir: &Path) -> Result<String, ProbeError> {
     Ok(format!("{major}:{minor}"))
 }
 
-/// Tries all methods in `dir` on `engine`, for `measured` idle and again busy, and chooses one.
-/// Leaves nothing behind.
+/// Benchmarks all flush methods in `dir` and picks one. The idle and busy phases each last for
+/// `measured`. Scratch files are removed.
 ///
 /// # Errors
-/// If the engine does not work there.
+/// Fails if a log cannot be written in `dir`.
 pub fn probe(dir: &Path, engine: Engine, measured: Duration) -> Result<Choice, ProbeError> {
     let device = device_of(dir)?;
     let scratch = scratch_in(dir)?;
@@ -199,7 +200,8 @@ pub fn probe(dir: &Path, engine: Engine, measured: Duration) -> Result<Choice, P
     })
 }
 
-/// The method with the best 99th percentiles, idle and busy weighing the same.
+/// Returns the method with the lowest product of idle and busy p99 latency, preferring the default
+/// in close cases.
 fn best(rows: &[Row]) -> FlushMethod {
     let score = |row: &Row| row.idle_p99_us * row.busy_p99_us;
     let score_of = |method: FlushMethod| {
@@ -218,10 +220,10 @@ fn best(rows: &[Row]) -> FlushMethod {
         .unwrap_or(usual)
 }
 
-/// The probe's own directory; gone with the value.
+/// Creates the probe's scratch directory, which is removed on drop.
 fn scratch_in(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
     let path = dir.join(SCRATCH_NAME);
-    // Of a probe that was killed.
+    // A killed probe may have left the directory behind.
     if let Err(error) = fs::remove_dir_all(&path)
         && error.kind() != io::ErrorKind::NotFound
     {
@@ -245,11 +247,11 @@ fn measure(dir: &Path, engine: Engine, measured: Duration) -> Result<Vec<Tried>,
     Ok(tried)
 }
 
-/// One method's log and what it took.
+/// The log and latency samples of one flush method.
 struct Tried {
     method: FlushMethod,
     log: LoneLog,
-    /// Nanoseconds of each group.
+    /// Latency of each write group in the idle phase, in nanoseconds.
     idle: Vec<u64>,
     busy: Vec<u64>,
 }
@@ -286,7 +288,7 @@ impl Tried {
     }
 }
 
-/// The value that `fraction` of all stay within, in microseconds.
+/// Returns the given quantile of `nanos`, in microseconds.
 fn quantile_us(nanos: &[u64], fraction: f64) -> f64 {
     let mut sorted = nanos.to_vec();
     sorted.sort_unstable();
@@ -297,7 +299,7 @@ fn quantile_us(nanos: &[u64], fraction: f64) -> f64 {
     })
 }
 
-/// Lets the methods take turns for the time there is.
+/// Measures the methods round-robin for the duration `measured`.
 #[allow(clippy::disallowed_methods)] // measures
 fn run(
     tried: &mut [Tried],
@@ -326,7 +328,7 @@ fn record() -> Vec<u8> {
     builder.build()
 }
 
-/// A thread on each CPU that does nothing, as fast as it can; until dropped.
+/// A guard that keeps a spinning thread on every CPU until dropped.
 struct Busy {
     stop: Arc<AtomicBool>,
 }
@@ -356,7 +358,7 @@ impl Drop for Busy {
 }
 
 impl fmt::Display for Choice {
-    /// A table for people.
+    /// Formats the measurements as a human-readable table.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.rows.is_empty() {
             writeln!(

@@ -9,20 +9,21 @@ use quorate_storage::{
 };
 use std::path::Path;
 
-/// All that was read from the disk.
+/// The persistent state loaded at startup.
 pub(super) struct Opened {
     pub(super) log: OpenedLog<FileDisk>,
     pub(super) election: ElectionState,
-    /// Which process holds which voter id.
+    /// The process recorded for each voter id.
     pub(super) holders: Vec<Holder>,
     pub(super) history: StoredHistory,
     pub(super) log_version: u8,
-    /// Tells this log from one that the directory had before it was emptied.
+    /// An id that distinguishes this log from earlier logs in the same directory.
     pub(super) disk_id: u32,
 }
 
 impl Opened {
-    /// Opens the log of the node `id` in the data directory `own`. `voters`: the configured ones.
+    /// Opens the log and state files of node `id`. `own` is its directory id, and `voters` are the
+    /// configured voters.
     pub(super) fn read(
         config: LogConfig,
         id: NodeId,
@@ -61,8 +62,8 @@ impl Opened {
     }
 }
 
-/// Whether the history of a new log was stored. If not, the running node tries again and reports
-/// the error.
+/// Writes a new log's history file and returns whether that succeeded. On failure, the running node
+/// retries and reports the error.
 pub(super) fn store_history(dir: &Path, write: &HistoryWrite) -> bool {
     let is_stored = write_history(&FileDisk, dir, write).is_ok();
     if is_stored && write.content.history.is_known() {

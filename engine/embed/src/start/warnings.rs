@@ -1,4 +1,4 @@
-//! Warnings at the start: the node can run, but hardly as the operator wants it.
+//! Startup warnings for setups that work but are probably unintended.
 
 use crate::machine::file_modes::warn_of_readable_records;
 use crate::machine::mount::warn_of_barriers;
@@ -11,7 +11,7 @@ pub(super) fn warn_of_setup(config: &ServerConfig, is_embedded: bool) {
         warn_of_listeners(config);
     }
     warn_of_plain_listeners(config);
-    // Such a node says for whom it waits, and the name of a container resolves late.
+    // A node that waits for all voters has its own diagnostics, and container names resolve late.
     if !config.founds_with_all() {
         warn_of_own_address(config);
     }
@@ -28,7 +28,8 @@ fn warn_of_listeners(config: &ServerConfig) {
     }
 }
 
-/// `stored` is the hash of the name that the log's quorum has, or 0.
+/// Warns if the configured quorum name does not match `stored`, the name hash in the log (0 if
+/// unnamed).
 pub(super) fn warn_of_other_name(config: &ServerConfig, stored: u64) {
     let differs = |name: &&str| stored != 0 && quorate_raft::hash_of_name(name) != stored;
     if let Some(name) = config.quorum_name().filter(differs) {

@@ -5,26 +5,26 @@ use quorate_raft::Instant;
 use quorate_storage::{BLOCK_BYTES, GroupTimes};
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Groups are compared with those of a similar size. Each class is twice as large as the last.
+/// Number of power-of-two size classes, within which write group latencies are compared.
 const SIZE_CLASSES: usize = 12;
 
-/// The usual time is a moving average over about so many groups.
+/// Approximate number of write groups in the moving average of baseline latency.
 const AVERAGED: i64 = 8;
 
-/// A durable group.
+/// The size and latency of a completed write group.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimedGroup {
     pub bytes: u64,
     pub time_ns: i64,
-    /// The part of that time that zeros have caused.
+    /// The part of the latency attributed to concurrent zero-filling.
     pub zeros_delay_ns: i64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
-    /// The time of a group without background work, by its size.
+    /// Baseline write group latency without background work, per size class.
     usual_ns: [Option<i64>; SIZE_CLASSES],
-    /// The steps that had ended when the last group began.
+    /// Number of zero-filling steps that had finished when the last write group started.
     zeros_ended: u64,
     others_ended: u64,
     last_flushed: Instant,
@@ -35,7 +35,8 @@ impl Delays {
         (self.zeros_ended, self.others_ended) = (budget.zeros.ended(), budget.others.ended());
     }
 
-    /// Charges the budget with the delay of a group of `bytes`.
+    /// Records a completed write group. Charges its delay to the budget if it overlapped background
+    /// work, and updates the baseline otherwise.
     pub(crate) fn on_end(
         &mut self,
         budget: &DiskBudget,
@@ -52,7 +53,7 @@ impl Delays {
         let mut zeros_delay_ns = 0;
         if met_zeros || budget.others.has_run_since(self.others_ended) {
             let usual_ns = self.usual_ns[..=class].iter().rev().flatten().next();
-            // Without a comparison all of it counts. The pause then brings one.
+            // Without a baseline, charge the full latency. The resulting pause produces a baseline.
             let delay_ns = time_ns - usual_ns.unwrap_or(&0);
             budget.charge(budget.clock.instant(), delay_ns);
             zeros_delay_ns = if met_zeros { delay_ns } else { 0 };

@@ -1,4 +1,4 @@
-//! Lets one kind of background work pause as the budget says, unless it is behind the log.
+//! Applies the disk budget's pauses to a background job, unless the job is falling behind the log.
 
 use super::{DiskBudget, PAUSE_MAX_NS, Step};
 use quorate_raft::Instant;
@@ -6,23 +6,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Work that is so far behind takes large steps.
+/// The lag above which a background job may issue larger I/O.
 const FAR_BEHIND_BYTES: i64 = 8 << 20;
 
-/// Work counts as at most so far ahead or behind.
+/// Cap on a background job's recorded lag or lead.
 const DISTANCE_BYTES_MAX: i64 = 2 * FAR_BEHIND_BYTES;
 
-/// Work without a step for this long had nothing to do.
+/// Time without a step after which a job counts as idle and its lag is reset.
 const IDLE_MS: u64 = 1_000;
 
-/// Between two checks during a pause.
+/// Interval at which a paused job checks whether it may continue.
 const CHECK: Duration = Duration::from_millis(5);
 
-/// The progress of one kind of work, relative to the log. One thread uses it at a time.
+/// Tracks whether a background job keeps up with the log's growth. Used by one thread at a time.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Arc<DiskBudget>,
-    /// The work keeps up if it moves so many bytes for each byte of the log.
+    /// Bytes that the job must process per appended byte to keep up.
     per_log_byte: u64,
     seen_log_bytes: AtomicU64,
     behind_bytes: AtomicI64,
@@ -40,7 +40,7 @@ impl Share {
         })
     }
 
-    /// The work has moved so many bytes more. Returns how far it is behind.
+    /// Records `bytes` of progress and returns the job's lag in bytes.
     pub(crate) fn advance(&self, bytes: u64) -> i64 {
         let log_bytes = self.budget.log_bytes.load(Relaxed);
         let grown = log_bytes - self.seen_log_bytes.swap(log_bytes, Relaxed);
@@ -52,12 +52,12 @@ impl Share {
         behind
     }
 
-    /// The bytes that it may have in flight beside one short request.
+    /// Returns how many extra bytes of I/O the job may have in flight because it is far behind.
     pub(super) fn extra_bytes(&self) -> u64 {
         u64::try_from(self.advance(0) - FAR_BEHIND_BYTES).unwrap_or(0)
     }
 
-    /// Work that comes and goes owes nothing for the time in which it had nothing to do.
+    /// Resets the lag if the job has been idle, since it had no work to fall behind on.
     pub(crate) fn resume(&self) {
         let now = self.budget.clock.instant();
         if now.ms_since(Instant(self.resumed_ns.swap(now.0, Relaxed))) > IDLE_MS {
@@ -66,12 +66,12 @@ impl Share {
         }
     }
 
-    /// A step that is asked for now begins at this time at the latest.
+    /// Returns the latest start time for a step requested now.
     pub(crate) fn deadline(&self) -> Instant {
         Instant(self.budget.clock.instant().0 + PAUSE_MAX_NS)
     }
 
-    /// Waits for the next step, and begins it.
+    /// Sleeps until the job may run or `deadline` passes, then starts a step.
     #[allow(clippy::disallowed_methods)] // on a background thread
     pub(crate) fn next_step(&self, deadline: Instant) -> Step<'_> {
         while let Some(pause) = self.pause_at(self.budget.clock.instant(), deadline) {

@@ -1,8 +1,8 @@
-//! The disk for snapshots and lagging replicas: one short request at a time, so that no commit
-//! waits behind a long one.
+//! A `Disk` for snapshots and lagging replicas that issues one small request at a time, so that
+//! commits never queue behind a large one.
 //!
-//! A busy disk serves its users by the bytes that they have in flight. So work that is far behind
-//! the log reads ahead, and leaves its writes to the next fsync.
+//! A busy disk divides its bandwidth by bytes in flight. A job that is far behind the log therefore
+//! reads ahead, and leaves its writes to the next fsync.
 
 use super::share::Share;
 use quorate_ring::write_back;
@@ -13,7 +13,7 @@ use std::num::NonZero;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Cloud volumes count up to this much as one request.
+/// Size of one I/O slice. Cloud volumes count up to this size as a single request.
 const SLICE_BYTES: usize = 256 << 10;
 
 #[derive(Clone)]
@@ -22,7 +22,7 @@ pub(crate) struct SlicedDisk(pub Arc<Share>);
 #[derive(Debug)]
 pub(crate) struct SlicedFile {
     file: LogFile,
-    /// `None` without the page cache.
+    /// The job's progress tracker, or `None` for direct I/O, which is not sliced.
     share: Option<Arc<Share>>,
 }
 
@@ -72,7 +72,7 @@ impl SlicedFile {
 
 impl DiskFile for SlicedFile {
     fn read_at(&self, buf: &mut [u8], pos: u64) -> io::Result<usize> {
-        // Each file begins gently, because the disk may not be the reason for the lag.
+        // Ramp read-ahead up per file, because the disk may not be the cause of the lag.
         let ahead = self.extra_bytes().min(4 * pos);
         // The kernel shortens a longer hint.
         for start in (pos..pos + ahead).step_by(SLICE_BYTES) {

@@ -1,8 +1,8 @@
-//! Decides whether the next segment gets zeros. Both sides are measured on this disk.
+//! Decides whether to zero-fill the next segment, from the cost and benefit measured on this disk.
 //!
-//! Zeros save each group a commit of the file system's journal. They cost the delay that they cause
-//! to groups, which grows with their bytes. So they pay for small groups, and on a disk with time
-//! to spare.
+//! Writing into zero-filled blocks saves each write group a file system journal commit. But writing
+//! the zeros delays concurrent groups, in proportion to the log's growth. Zero-filling therefore
+//! pays off for small groups, and on a disk with spare capacity.
 
 use super::delays::TimedGroup;
 use quorate_observe::clock::Clock;
@@ -12,30 +12,31 @@ use quorate_storage::{BLOCK_BYTES, Disk, DiskFile, FileDisk, OpenMode};
 use std::io;
 use std::path::Path;
 
-/// Between two decisions.
+/// Interval between decisions on whether to zero-fill.
 const PERIOD_MS: u64 = 250;
 
-/// A log that writes for less than this part of its time is quiet. It always gets zeros.
+/// A log that spends at most 1/4 of its time writing is always zero-filled.
 const QUIET_PART: u64 = 4;
 
-/// The cost is measured again after this amount of zeros.
+/// Number of zero-filled bytes after which the cost estimate is updated.
 const SAMPLE_BYTES: u64 = 8 << 20;
 
-/// Without zeros, their cost falls to this part in each period, until they are tried again.
+/// Factor by which the cost estimate decays per period while zero-filling is off, so that it is
+/// eventually retried.
 const DECAY: f64 = 0.995;
 
-/// Zeros must save so many times their delay. That delay hits few groups hard, and their bytes are
-/// missing for snapshots and for replicas that catch up.
+/// Required ratio of zero-filling's benefit to its cost. The delay hits a few write groups hard,
+/// and the bandwidth is taken from snapshots and lagging replicas.
 const COST_WEIGHT: f64 = 4.0;
 
-/// A smaller difference for one group is noise.
+/// Latency difference per write group that is treated as noise.
 const NOISE_NS: f64 = 20_000.0;
 
-/// A start removes files with this ending.
+/// Name of the probe file. Startup removes leftover `.tmp` files.
 const PROBE_NAME: &str = "quorate-zeros.tmp";
 const PROBE_BLOCKS: u64 = 8;
 
-/// Measures the time that zeros save for one group in `dir`. Blocks for 16 fsyncs.
+/// Measures the time that zero-filling saves per write group in `dir`. Blocks for 16 fsyncs.
 pub(crate) fn measure_saving_ns(dir: &Path) -> io::Result<u64> {
     let path = dir.join(PROBE_NAME);
     let file = FileDisk.open(&path, OpenMode::CreateDirect)?;
@@ -55,7 +56,7 @@ pub(crate) fn measure_saving_ns(dir: &Path) -> io::Result<u64> {
     Ok(first_ns.saturating_sub(again_ns))
 }
 
-/// The groups of one period.
+/// Totals of the write groups in one decision period.
 #[derive(Debug, Default)]
 struct Load {
     groups: u64,
@@ -95,12 +96,13 @@ impl ZerosChoice {
         self.skips
     }
 
-    /// The time for the next [`Self::decide`].
+    /// Returns when [`Self::decide`] should next be called.
     pub(crate) fn due(&self) -> Instant {
         self.since.plus_ms(PERIOD_MS)
     }
 
-    /// Ends a period. `saving_ns` comes from [`measure_saving_ns`].
+    /// Decides whether to zero-fill during the next period. `saving_ns` comes from
+    /// [`measure_saving_ns`].
     #[allow(clippy::cast_precision_loss)] // estimates
     pub(crate) fn decide(&mut self, now: Instant, saving_ns: Option<u64>) {
         let load = std::mem::take(&mut self.load);
@@ -125,7 +127,8 @@ impl ZerosChoice {
 mod tests {
     use super::*;
 
-    /// One period with `groups` of 2 ms and `bytes` each, on a disk where zeros save 1.5 ms.
+    /// Simulates a period of 2 ms write groups on a disk where zero-filling saves 1.5 ms. Returns
+    /// whether zero-filling is then skipped.
     fn skips(choice: &mut ZerosChoice, groups: usize, bytes: u64, ns_per_byte: u64) -> bool {
         for _ in 0..groups {
             let zeros = if choice.skips() { 0 } else { bytes };

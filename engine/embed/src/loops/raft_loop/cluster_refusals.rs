@@ -3,7 +3,7 @@
 use quorate_raft::{ErrorCode, NodeId, Response, VoterSet, is_probe};
 use std::collections::BTreeSet;
 
-/// Peers that refused this node's cluster id, until one takes it.
+/// Tracks which peers have rejected this node's cluster id, and whether any has accepted it.
 #[derive(Default)]
 pub(super) struct ClusterRefusals {
     by: BTreeSet<NodeId>,
@@ -11,19 +11,18 @@ pub(super) struct ClusterRefusals {
 }
 
 impl ClusterRefusals {
-    /// Counts a response. Returns the nodes that refuse this one, if they are a majority of
-    /// `voters` and no node ever took it.
+    /// Records a response. Returns the peers that rejected the cluster id if they form a majority
+    /// of `voters` and no peer has ever accepted it.
     ///
-    /// A single stray node cannot make others believe that they are in the wrong
-    /// place, not even if it is a bootstrap server as well, which responds by another id. An
-    /// observer that knows no voters goes by its bootstrap servers.
+    /// A stray node counts only once, even if it also responds under a bootstrap server id. An
+    /// observer that knows no voters counts its bootstrap servers instead.
     pub(super) fn on_answer(
         &mut self,
         from: NodeId,
         response: &Response,
         voters: &VoterSet,
     ) -> Option<BTreeSet<NodeId>> {
-        // Probes ask the same nodes again, and addresses that other clusters may use by now.
+        // Probes reach the same nodes again, or old addresses that another cluster may now use.
         if is_probe(from) {
             return None;
         }

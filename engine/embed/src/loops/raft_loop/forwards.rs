@@ -1,4 +1,4 @@
-//! Passes requests on to the leader: those of clients, and the question of the status page.
+//! Forwards client requests and the status page's quorum query to the leader.
 
 use super::RaftLoop;
 use quorate_raft::Role;
@@ -7,7 +7,7 @@ use quorate_replica::client_service::Forward;
 use quorate_state::driver::Agent;
 use quorate_wire::describe_quorum::DescribeQuorumRequest;
 
-/// No request of a client has this id.
+/// The forwarding id reserved for the status page's query.
 const PAGE_ID: u64 = 0;
 
 impl RaftLoop {

@@ -1,4 +1,4 @@
-//! Publishes the metrics of the raft loop. Many turns share one update of the gauges.
+//! Publishes the raft loop's metrics. Gauges are not refreshed on every iteration.
 
 use super::{Log, RaftLoop};
 use quorate_raft::Instant;
@@ -6,7 +6,8 @@ use quorate_replica::Now;
 use quorate_replica::member::{Member, Stage};
 
 impl RaftLoop {
-    /// Tells the operator's side what the turn was like, and how things stand if it asked.
+    /// Records the iteration's timing. When due, also refreshes the gauges and answers status
+    /// queries.
     pub(super) fn publish(&mut self, now: Now, worked: Instant, is_full: bool) {
         let Member {
             replica, service, ..

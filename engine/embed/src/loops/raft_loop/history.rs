@@ -30,7 +30,8 @@ impl RaftLoop {
         writer.write(write);
     }
 
-    /// A node that stops cleanly notes all that it knows to be committed.
+    /// Writes the final history record on a clean shutdown, so that it covers everything known to
+    /// be committed.
     pub(super) fn close_history(&mut self) {
         if let Some(writer) = self
             .history_writer

@@ -1,5 +1,5 @@
-//! Learns where other processes serve clients. Reports those that this node refuses, or does not
-//! reach where they say that they are.
+//! Learns peers' client addresses, and reports peers that are rejected or unreachable at their
+//! advertised address.
 
 use super::RaftLoop;
 use quorate_net::connection_set::ConnectionId;
@@ -9,14 +9,14 @@ use quorate_raft::{ErrorCode, Instant, Introduction, NodeId, Response};
 use quorate_replica::Now;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-/// How often an address that is not reached is reported.
+/// Interval between reports of unreachable addresses.
 const ADDRESS_REPORT_MS: u64 = 1_000;
 
 const OTHER_CLUSTER: &str = "it belongs to another cluster. Compare cluster.id in the \
                              meta.properties of both nodes. If one of them was formatted again, \
                              see \"Two histories\" in docs/repair.md";
 
-/// The voter that a candidate or a leader wants to reach with this request.
+/// Returns the voter id that a Vote or BeginQuorumEpoch request is addressed to.
 pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {
     match request {
         ApiRequest::Vote(vote) => Some(vote.voter_id),
@@ -25,17 +25,17 @@ pub(super) fn called_voter(request: &ApiRequest) -> Option<NodeId> {
     }
 }
 
-/// What this loop has reported about processes.
+/// The peer problems reported so far, kept so that they can be resolved later.
 pub(super) struct Processes {
-    /// Processes that were refused until then are reported.
+    /// The time up to which peer rejections have been reported.
     reported_to: Instant,
-    /// Ids of processes that were refused, and are not accepted yet.
+    /// Ids of the peers currently reported as rejected.
     refused: Vec<NodeId>,
-    /// Who votes, as it was told last.
+    /// The voter ids last passed to the peer links.
     voters: Vec<NodeId>,
-    /// Ids of processes whose advertised addresses were reported, and when.
+    /// Ids of the peers last reported as unreachable, and the time of that report.
     unreached: (Vec<NodeId>, Instant),
-    /// Ids of the locked nodes that were reported then.
+    /// Ids of the peers last reported as having locked access control.
     locked: Vec<NodeId>,
     pub(super) problems: Problems,
 }
@@ -54,8 +54,9 @@ impl Processes {
 }
 
 impl RaftLoop {
-    /// The core has got a request on `connection`. An introduction alone proves nothing: clients
-    /// must never be sent to a node of another cluster or history.
+    /// Records a peer's client listeners once the Raft core has accepted a request from it. The
+    /// handshake alone is not enough, because clients must never be sent to a node of another
+    /// cluster or log history.
     pub(super) fn learn_listeners(&mut self, now: Now, connection: ConnectionId) {
         let raft = self.member.replica.raft();
         let is_heard = |process: &Introduction| {
@@ -72,13 +73,13 @@ impl RaftLoop {
         let id = process.replica.id;
         self.peers.know_listeners(id, &listeners);
         let own = process.client_endpoint.iter().map(|one| (id, one.clone()));
-        // Voters are asked where they are configured to be.
+        // Voters are queried at their configured addresses instead.
         if raft.voters().get(id).is_none() {
             self.member.service.directory_mut().learn(id, own.collect());
         }
     }
 
-    /// Reports the advertised addresses at which probes did not find their processes.
+    /// Reports peers that probes could not reach at their advertised addresses.
     pub(super) fn report_addresses(&mut self, now: Now) {
         let Processes {
             unreached: (reported, reported_at),
@@ -105,8 +106,8 @@ impl RaftLoop {
         self.report_locked(now);
     }
 
-    /// Reports the locked nodes that fetch from this leader. They serve no client, so no command
-    /// could ask them.
+    /// Reports followers whose access control is locked. They serve no clients, so an operator
+    /// cannot query them directly.
     fn report_locked(&mut self, now: Now) {
         let raft = self.member.replica.raft();
         let Processes {
@@ -143,8 +144,8 @@ impl RaftLoop {
         }
     }
 
-    /// Reports a process whose request is about another cluster or another log. `voter`: the one
-    /// that the request was for.
+    /// Reports a peer whose request was for another cluster or log. `voter` is the request's
+    /// addressee.
     pub(super) fn on_refused_request(
         &mut self,
         now: Now,
@@ -183,8 +184,8 @@ impl RaftLoop {
         self.processes.problems.report(now.instant, problem);
     }
 
-    /// Reports the processes that were refused since the last time, and forgets those that are
-    /// accepted by now. Tells who votes to those who check the access rules.
+    /// Reports newly rejected peers and clears the reports of those now accepted. Also passes voter
+    /// set changes on to access control.
     pub(super) fn report_processes(&mut self, now: Now) {
         let raft = self.member.replica.raft();
         let processes = &mut self.processes;

@@ -1,4 +1,4 @@
-//! The settings of a node's parts, from its configuration.
+//! Derives each component's settings from the node's configuration.
 
 use super::{Node, Purpose};
 use quorate_config::meta_properties::FROM_QUORUM;
@@ -14,9 +14,9 @@ use quorate_state::driver;
 use std::io;
 use std::sync::Arc;
 
-/// Requests of one connection that may get a response out of order inside; more wait in the socket.
+/// Maximum number of requests in progress per connection. Further requests wait in the socket.
 const REQUESTS_IN_FLIGHT_MAX: usize = 1024;
-/// Responses of one connection that its client has not read; above, it is not read from.
+/// Number of unsent response bytes above which a connection is no longer read.
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// Largest request that is not a Produce.
 const QUESTION_BYTES_MAX: usize = 64 * 1024;
@@ -149,7 +149,7 @@ impl Node {
     }
 }
 
-/// The id of the cluster; a new one if the quorum is to agree on it.
+/// Returns the formatted cluster id, or a random proposal if the quorum has yet to agree on one.
 fn proposed_cluster(formatted: &str) -> io::Result<String> {
     match formatted {
         FROM_QUORUM => Ok(uuid::encode(uuid::random()?)),
@@ -157,9 +157,9 @@ fn proposed_cluster(formatted: &str) -> io::Result<String> {
     }
 }
 
-/// How long a leader may hold the Fetch of a follower that has everything: Kafka's half second,
-/// or less where timeouts are shorter. A leader counts a follower as present from the Fetch before
-/// its last one, so two of them must fit well into the fetch timeout.
+/// Returns the long-poll time of a follower's Fetch: Kafka's 500 ms, or less with short timeouts.
+/// The leader measures liveness from the second-to-last Fetch, so two must fit well within the
+/// fetch timeout.
 fn fetch_max_wait_ms(config: &ServerConfig) -> i32 {
     let longest = (config.fetch_timeout_ms / 4).min(config.request_timeout_ms / 2);
     i32::try_from(longest.clamp(1, 500)).unwrap_or(500)
