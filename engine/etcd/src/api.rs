@@ -1,4 +1,5 @@
-//! etcd's API as bytes: messages, errors and frames, in protobuf and JSON. It has no I/O.
+//! The wire format of etcd's API: messages, errors and framing, in protobuf and JSON. This module
+//! performs no I/O.
 
 pub mod checks;
 pub mod error;

@@ -1,4 +1,4 @@
-//! Chooses between a member and the commands.
+//! The `quorate-etcd` binary, which runs either a cluster member or a subcommand.
 
 #![forbid(unsafe_code)]
 
@@ -40,7 +40,8 @@ fn run() -> Result<(), Box<dyn Error>> {
 }
 
 fn main() -> ExitCode {
-    // A member without one of its tasks would go on, and perhaps end no lease.
+    // Abort on any panic. Otherwise the member would keep running without the panicked task, and
+    // might, for example, never expire leases.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);

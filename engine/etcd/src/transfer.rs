@@ -1,5 +1,5 @@
-//! The commands: `import`, `restore`, `export` and `freeze` move a store, and `upgrade` raises the
-//! version of a cluster.
+//! The subcommands of `quorate-etcd`: `import`, `restore`, `export` and `freeze` migrate data
+//! between clusters, and `upgrade` raises a cluster's state version.
 
 mod access;
 pub mod client;
@@ -103,7 +103,8 @@ impl Source {
         format!("cannot read {}: {}", self.from, explained(&error))
     }
 
-    /// Runs `work` with the end that the flags ask for.
+    /// Runs the copy operation `work` with the stop condition that `--no-wait` and `--freeze`
+    /// select.
     async fn run(
         &self,
         work: impl AsyncFnOnce(End<'_>) -> Result<(), String>,
@@ -155,7 +156,7 @@ async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> 
     if file.exists() {
         return Err(format!("{} exists. Name a new file", file.display()));
     }
-    // This also shows that the folder is writable, before the source is frozen.
+    // This also verifies that the directory is writable before the source is frozen.
     let scratch = absolute(file).and_then(|file| tempfile::tempfile_in(file.with_file_name(".")));
     let scratch = scratch.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     let client = source.access.connect(&source.from).await?;
@@ -173,7 +174,7 @@ async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> 
         Ok((store, quota))
     };
     let (mut store, quota) = read.await.map_err(|error| source.unreadable(error))?;
-    // A source that goes on uses the next revisions itself.
+    // A source that keeps accepting writes will use the next revisions itself.
     store.cluster.bump = (!source.no_wait).then_some(0);
     directory::write_whole(file, |out| backup::write(&store, BufWriter::new(out)))?;
     println!(
@@ -194,7 +195,7 @@ async fn export(source: &Source, end: End<'_>, to: &str, allows_lower: bool) -> 
         |error| source.unreadable(error),
         |error| format!("{to}: {error}"),
     );
-    // A wrong target must not cost the writers a pause.
+    // Check the target first, so that a mistake does not freeze the source needlessly.
     let revision = copy::header(&from).await.map_err(unreadable)?.revision;
     (export::check_target(&target, revision, allows_lower).await).map_err(refused)?;
     if users::has_any(&from).await.unwrap_or(true) {

@@ -1,4 +1,4 @@
-//! The URLs of etcd's flags.
+//! Parses the client and peer URLs in etcd's flags.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Url {
     pub is_tls: bool,
-    /// An address of IPv6 has its brackets.
+    /// The host name or IP address. An IPv6 address includes its brackets.
     pub host: String,
     pub port: u16,
 }
@@ -16,7 +16,7 @@ impl Url {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// The URL under which this machine reaches a listener.
+    /// Returns this URL with a wildcard host replaced by the loopback address.
     pub fn reachable(&self) -> Self {
         let host = match &*self.host {
             "0.0.0.0" => "127.0.0.1",
@@ -68,14 +68,15 @@ impl fmt::Display for Url {
     }
 }
 
-/// A place where a member serves clients.
+/// A TCP or Unix socket URL on which a member serves clients.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClientUrl {
     Tcp(Url),
     Unix { is_tls: bool, path: String },
 }
 
-/// Whether the URL has TLS, and its file. As in etcd, `unix://host:1` means the file `host:1`.
+/// Parses a Unix socket URL into whether it uses TLS and its path. As in etcd, `unix://host:1`
+/// means the file `host:1`.
 fn socket_path(text: &str) -> Option<(bool, &str)> {
     match text.trim().split_once("://")? {
         ("unix", path) => Some((false, path)),
@@ -98,7 +99,7 @@ impl ClientUrl {
         }
     }
 
-    /// The URL under which this machine reaches a listener.
+    /// Returns this URL with a wildcard host replaced by the loopback address.
     pub fn reachable(&self) -> Self {
         (self.tcp()).map_or_else(|| self.clone(), |url| Self::Tcp(url.reachable()))
     }

@@ -1,4 +1,4 @@
-//! The checks of an operation that need no state.
+//! Validation of key-value requests that needs no access to the store.
 
 use super::error::{Error, Result};
 use super::interval::Interval;
@@ -8,16 +8,18 @@ use prost::Message;
 use std::collections::BTreeSet;
 
 const DEPTH_MAX: usize = 32;
-/// The compares and operations in all lists of a request.
+/// The maximum total number of compares and operations in a Txn, including nested Txns.
 pub const PARTS_MAX: usize = 32 * 1024;
 
 messages! {
-    /// A Txn without its contents. Two bytes of a request can decode to a hundred.
+    /// The nesting structure of a Txn, without keys or values. It is decoded first to count the
+    /// operations cheaply, because two bytes of a full request can decode to a hundred.
     Shape { 1 compare: many(Empty), 2 success: many(OpShape), 3 failure: many(OpShape) }
     OpShape { 4 txn: boxed(Shape) }
 }
 
-/// Refuses a Txn in protobuf that has too many parts, before it takes their memory.
+/// Rejects a protobuf-encoded Txn that has too many compares and operations, before decoding
+/// allocates memory for them.
 pub fn check_shape(txn: &[u8]) -> Result<()> {
     fn parts(shape: &Shape) -> usize {
         let ops = shape.success.iter().chain(&shape.failure);
@@ -79,7 +81,8 @@ struct Writes<'a> {
     deletes: Vec<Interval<'a>>,
 }
 
-/// Opposite branches may write the same key.
+/// Collects the writes of both branches of a Txn. Only one branch runs, so the two may write the
+/// same key.
 fn writes_of_txn(txn: &TxnRequest) -> Result<Writes<'_>> {
     let (mut writes, other) = (writes_of(&txn.success)?, writes_of(&txn.failure)?);
     writes.puts.extend(other.puts);
@@ -87,11 +90,13 @@ fn writes_of_txn(txn: &TxnRequest) -> Result<Writes<'_>> {
     Ok(writes)
 }
 
-/// As in etcd, a nested Txn may delete a key that an earlier nested Txn has put.
+/// Collects the writes of one Txn branch, and fails if a put conflicts with another put or a
+/// delete. As in etcd, a nested Txn may delete a key that an earlier nested Txn has put.
 fn writes_of(branch: &[RequestOp]) -> Result<Writes<'_>> {
     let mut all = Writes::default();
     let mut ops: Vec<Op<'_>> = branch.iter().filter_map(RequestOp::op).collect();
-    // Backwards, so that each delete is one search among the puts that it forbids.
+    // Iterate in reverse, so that each delete needs only one lookup among the puts that it must not
+    // overlap.
     ops.sort_by_key(|op| (matches!(op, Op::Put(_)), matches!(op, Op::Txn(_))));
     for op in ops.into_iter().rev() {
         let mut own = Writes::default();

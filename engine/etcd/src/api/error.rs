@@ -1,4 +1,4 @@
-//! The errors of the API. Clients match their whole texts.
+//! The errors of etcd's API. Clients match on the exact message text, so it must not change.
 
 use std::borrow::Cow;
 
@@ -17,7 +17,7 @@ pub const UNAVAILABLE: u8 = 14;
 pub const DATA_LOSS: u8 = 15;
 pub const UNAUTHENTICATED: u8 = 16;
 
-/// The names of the codes, by their numbers.
+/// The names of the gRPC status codes, indexed by code.
 pub const CODE_NAMES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -38,7 +38,7 @@ pub const CODE_NAMES: [&str; 17] = [
     "Unauthenticated",
 ];
 
-/// A status of gRPC.
+/// A gRPC error status, consisting of a code and a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct Error {
@@ -114,7 +114,7 @@ impl Error {
              members run this release, run `quorate-etcd upgrade --endpoint URL`"
     }
 
-    /// The time that the client has given its call is over.
+    /// The error returned when the deadline set by the client has passed.
     pub const DEADLINE: Self = Self {
         code: DEADLINE_EXCEEDED,
         text: Cow::Borrowed("context deadline exceeded"),
@@ -127,12 +127,12 @@ impl Error {
         }
     }
 
-    /// Fails with this error unless `holds`.
+    /// Returns `Ok(())` if `holds` is true, and this error otherwise.
     pub fn unless(self, holds: bool) -> Result<()> {
         holds.then_some(()).ok_or(self)
     }
 
-    /// As Go prints it. Clients find the error in this text.
+    /// Formats the error the way Go's gRPC library does, because clients match on that text.
     pub fn in_full(&self) -> String {
         let code = CODE_NAMES[usize::from(self.code)];
         format!("rpc error: code = {code} desc = {self}")

@@ -1,4 +1,4 @@
-//! Cuts the body of a call into messages, and decodes them.
+//! Splits an HTTP body into gRPC or JSON messages and decodes them.
 
 use super::checks::PARTS_MAX;
 use super::error::{Error, INTERNAL, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, Result};
@@ -9,14 +9,14 @@ use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Protobuf behind a flag for compression and a length.
+    /// gRPC framing: each protobuf message is prefixed with a compression flag and its length.
     Grpc,
-    /// One object after the other.
+    /// A sequence of concatenated JSON objects.
     Json,
 }
 
 impl Format {
-    /// No bytes are the empty message.
+    /// Decodes one message in this format. Empty input yields the default message.
     pub fn decode<M: Message>(self, bytes: Bytes) -> Result<M> {
         if self == Self::Grpc || bytes.is_empty() {
             return Ok(M::decode(bytes)?);
@@ -27,7 +27,7 @@ impl Format {
     }
 }
 
-/// The value of the header `grpc-timeout`: up to eight digits, and a unit.
+/// Parses the `grpc-timeout` header, which consists of up to eight digits and a unit.
 pub fn timeout_of(value: &[u8]) -> Result<Duration> {
     let parse = || {
         let (unit, digits) = value.split_last()?;
@@ -64,7 +64,8 @@ pub struct Framer {
     scan: Scan,
 }
 
-/// The search for the end of a JSON object. It reads each byte once.
+/// The state of an incremental scan for the end of a JSON object, kept so that each byte is read
+/// only once.
 #[derive(Default)]
 struct Scan {
     at: usize,
@@ -74,7 +75,8 @@ struct Scan {
 }
 
 impl Framer {
-    /// JSON may take half as many bytes more, for its base64.
+    /// Creates a framer that accepts messages of up to `bytes_max` bytes. The limit is 50% higher
+    /// for JSON, to allow for base64 encoding.
     pub fn new(format: Format, bytes_max: usize) -> Self {
         let bytes_max = bytes_max
             + if format == Format::Json {
@@ -98,7 +100,7 @@ impl Framer {
         self.buffer.len()
     }
 
-    /// The next message, if all of it has arrived.
+    /// Removes and returns the next message, or `None` if it has not fully arrived.
     pub fn pop(&mut self) -> Result<Option<Bytes>> {
         let is_compressed = self.format == Format::Grpc && self.buffer.first() != Some(&0);
         let length = match self.format {
@@ -107,7 +109,7 @@ impl Framer {
         };
         let message = length.map(|length| self.buffer.split_to(length).freeze());
         if length > Some(self.buffer.len()) {
-            // An idle stream must not keep the memory of a large message.
+            // Reallocate, so that an idle stream does not retain the buffer of a large message.
             self.buffer = BytesMut::from(&self.buffer[..]);
         }
         match message {
@@ -127,7 +129,7 @@ impl Framer {
         self.check(plain.len()).map(|()| plain.into())
     }
 
-    /// The body has ended.
+    /// Checks that no partial message remains at the end of the body.
     pub fn finish(&self) -> Result<()> {
         match (self.buffered(), self.format) {
             (0, _) => Ok(()),

@@ -1,4 +1,4 @@
-//! The keys that `key` and `range_end` of a request name.
+//! The key range selected by the `key` and `range_end` fields of a request.
 
 use std::ops::{Bound, RangeBounds};
 
@@ -10,7 +10,8 @@ impl RangeBounds<[u8]> for Interval<'_> {
         Bound::Included(self.0)
     }
 
-    /// A reversed interval ends at its start.
+    /// Returns the upper bound of the key range. A range whose end precedes its start is treated as
+    /// empty.
     fn end_bound(&self) -> Bound<&[u8]> {
         match self.1 {
             [] => Bound::Included(self.0),
@@ -25,7 +26,7 @@ impl<'a> Interval<'a> {
         self.contains(key)
     }
 
-    /// All its keys begin with these bytes.
+    /// Returns a prefix shared by all keys in the range.
     pub fn prefix(self) -> &'a [u8] {
         let Self(key, end) = self;
         let shared = key

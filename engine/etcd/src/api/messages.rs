@@ -1,11 +1,13 @@
-//! The messages of etcd 3.7. Those with equal fields share a type, and a `oneof` is its fields.
+//! The protobuf messages of etcd 3.7. Messages with the same fields share one type, and each
+//! `oneof` is flattened into optional fields.
 
 use super::schema::messages;
 use bytes::Bytes;
 
-/// Clients choose their features by this text, so it has no suffix.
+/// The etcd version that this server reports. It has no suffix, because clients use it for feature
+/// detection.
 pub const VERSION: &str = "3.7.4";
-/// The version of the cluster and of its storage, which etcd gives without a patch number.
+/// The reported cluster and storage version. As in etcd, the patch number is always 0.
 pub const CLUSTER_VERSION: &str = "3.7.0";
 
 macro_rules! enumeration {
@@ -30,7 +32,7 @@ enumeration!(access, ACCESSES: 0 READ, 1 WRITE, 2 READWRITE);
 messages! {
     Empty {}
     Header { 1 cluster_id: uint64, 2 member_id: uint64, 3 revision: int64, 4 raft_term: uint64 }
-    /// Each response that has only a header.
+    /// A response that contains only a header.
     Done { 1 header: one(Header) }
     KeyValue {
         1 key: bytes, 2 create_revision: int64, 3 mod_revision: int64, 4 version: int64,
@@ -67,7 +69,7 @@ messages! {
     }
     TxnRequest { 1 compare: many(Compare), 2 success: many(RequestOp), 3 failure: many(RequestOp) }
     TxnResponse { 1 header: one(Header), 2 succeeded: bool, 3 responses: many(ResponseOp) }
-    /// The request of Compact and of HashKV.
+    /// The request message of the Compact and HashKV RPCs.
     Revision { 1 revision: int64 }
 
     WatchRequest {
@@ -86,9 +88,11 @@ messages! {
     Event { 1 kind "type": int32[EVENTS], 2 kv: one(KeyValue), 3 prev_kv: one(KeyValue) }
 
     GrantRequest { 1 ttl "TTL": int64, 2 id "ID": int64 }
-    /// The request of Revoke, KeepAlive and TimeToLive, and an item of Leases.
+    /// The request message of LeaseRevoke, LeaseKeepAlive and LeaseTimeToLive. Also used as a list
+    /// item in the LeaseLeases response.
     LeaseId { 1 id "ID": int64, 2 keys: bool }
-    /// The response of Grant, KeepAlive and TimeToLive. Only the last has the last two fields.
+    /// The response message of LeaseGrant, LeaseKeepAlive and LeaseTimeToLive. Only LeaseTimeToLive
+    /// sets `granted_ttl` and `keys`.
     LeaseResponse {
         1 header: one(Header), 2 id "ID": int64, 3 ttl "TTL": int64,
         4 granted_ttl "grantedTTL": int64, 5 keys: many(bytes)
@@ -104,9 +108,10 @@ messages! {
     MemberAddResponse {
         1 header: one(Header), 2 member: one(MemberInfo), 3 members: many(MemberInfo)
     }
-    /// The request of MemberRemove, MemberPromote and MemberUpdate. Only the last has URLs.
+    /// The request message of MemberRemove, MemberPromote and MemberUpdate. Only MemberUpdate uses
+    /// `peer_urls`.
     MemberRequest { 1 id "ID": uint64, 2 peer_urls "peerURLs": many(string) }
-    /// Also the response of these three.
+    /// The response message of MemberList, MemberRemove, MemberPromote and MemberUpdate.
     MemberListResponse { 1 header: one(Header), 2 members: many(MemberInfo) }
     MoveLeaderRequest { 1 target_id "targetID": uint64 }
     AlarmRequest {
@@ -141,9 +146,9 @@ messages! {
         1 name: string, 2 password: string, 3 options: one(UserOptions), 4 hashed_password: string
     }
     PasswordRequest { 1 name: string, 2 password: string, 3 hashed_password: string }
-    /// The request of UserGet, UserDelete and RoleAdd.
+    /// The request message of the UserGet, UserDelete and RoleAdd RPCs.
     Name { 1 name: string }
-    /// The request of RoleGet and RoleDelete.
+    /// The request message of the RoleGet and RoleDelete RPCs.
     RoleName { 1 role: string }
     RoleGrant { 1 user: string, 2 role: string }
     RoleRevoke { 1 name: string, 2 role: string }
@@ -151,22 +156,22 @@ messages! {
     PermissionGrant { 1 name: string, 2 perm: one(Permission) }
     PermissionRevoke { 1 role: string, 2 key: bytes, 3 range_end: bytes }
     UsersResponse { 1 header: one(Header), 2 users: many(string) }
-    /// The response of RoleList and of UserGet.
+    /// The response message of the RoleList and UserGet RPCs.
     RolesResponse { 1 header: one(Header), 2 roles: many(string) }
     RoleResponse { 1 header: one(Header), 2 perm: many(Permission) }
 
-    /// The request of Lock, Campaign, Leader and Observe.
+    /// The request message of the Lock, Campaign, Leader and Observe RPCs.
     Claim { 1 name: bytes, 2 lease: int64, 3 value: bytes }
     LockResponse { 1 header: one(Header), 2 key: bytes }
     UnlockRequest { 1 key: bytes }
     LeaderKey { 1 name: bytes, 2 key: bytes, 3 rev: int64, 4 lease: int64 }
     CampaignResponse { 1 header: one(Header), 2 leader: one(LeaderKey) }
     LeaderResponse { 1 header: one(Header), 2 kv: one(KeyValue) }
-    /// The request of Proclaim and of Resign.
+    /// The request message of the Proclaim and Resign RPCs.
     Proclamation { 1 leader: one(LeaderKey), 2 value: bytes }
 }
 
-/// One operation on keys.
+/// A borrowed key-value operation: Range, Put, DeleteRange or Txn.
 #[derive(Clone, Copy)]
 pub enum Op<'a> {
     Range(&'a RangeRequest),

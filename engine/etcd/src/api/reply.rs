@@ -1,7 +1,12 @@
-//! A message whose long lists and large values are encoded only while they are sent. So a client
-//! that stops reading makes the member hold no copy of them.
+//! Lazily encoded responses.
 //!
-//! Both formats allow fields in any order, so each of these follows the rest of its message.
+//! Encoding a large response up front would let a client that stops reading pin a full copy of it
+//! in memory. A [`Reply`] instead keeps long lists and large values as references to the store's
+//! data, and encodes them chunk by chunk as they are sent. The total length is computed in advance,
+//! because the gRPC frame header contains it.
+//!
+//! Both protobuf and JSON allow fields in any order, so the lazy fields are simply appended after
+//! the rest of their message.
 
 use super::error::{Error, Result};
 use super::framing::Format;
@@ -13,30 +18,32 @@ use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 use std::mem::take;
 
-/// A list, an item or a value of up to so many bytes is encoded at once.
+/// The size up to which a list, item or value is encoded immediately instead of lazily.
 pub const WHOLE_BYTES: usize = 2048;
 
-/// The tag and the name of a field.
+/// A singular or repeated message field, identified by its protobuf tag and JSON name.
 #[derive(Clone, Copy)]
 pub enum Field {
     One(u8, &'static str),
     Many(u8, &'static str),
 }
 
-/// Begins a field of protobuf that has `length` bytes.
+/// Writes the tag and length prefix of a length-delimited protobuf field.
 pub fn begin_field(field: Field, length: usize, out: &mut Vec<u8>) {
     let (Field::One(tag, _) | Field::Many(tag, _)) = field;
     out.push(tag << 3 | 2);
     prost::encode_length_delimiter(length, out).expect("a vector grows");
 }
 
-/// All bytes of such a field.
+/// Returns the encoded size of a protobuf field with `length` bytes of content, including its tag
+/// and length prefix.
 pub fn field_len(length: usize) -> usize {
     1 + prost::length_delimiter_len(length) + length
 }
 
 impl Field {
-    /// Begins its item `index`, which has `length` bytes.
+    /// Writes the prefix of list item `index`: the tag and `length` in protobuf, or a separating
+    /// comma in JSON.
     fn begin(self, format: Format, index: usize, length: usize, out: &mut Vec<u8>) {
         match format {
             Format::Grpc => begin_field(self, length, out),
@@ -45,17 +52,17 @@ impl Field {
     }
 }
 
-/// Makes a message of an item of a list.
+/// Encodes items of type `T` as elements of a list in a response.
 pub trait Show<T>: Send + 'static {
-    /// The length of [`Self::encode`].
+    /// Returns the number of bytes that [`Self::encode`] writes for `item`.
     fn encoded_len(&self, item: &T) -> usize;
-    /// Writes all of its protobuf.
+    /// Appends the complete protobuf encoding of `item` to `out`.
     fn encode(&self, item: &T, out: &mut Vec<u8>);
-    /// The same message in either format, to be written in parts.
+    /// Converts `item` to a [`Reply`] in the given format, so that it can be sent in chunks.
     fn reply(&self, format: Format, item: &T) -> Reply;
 }
 
-/// Shows items as the small messages that a function makes of them.
+/// Encodes list items by converting each to a small message with the wrapped function.
 pub struct AsMessage<T, M>(pub fn(&T) -> M);
 
 impl<T: 'static, M: Message> Show<T> for AsMessage<T, M> {
@@ -72,7 +79,7 @@ impl<T: 'static, M: Message> Show<T> for AsMessage<T, M> {
     }
 }
 
-/// As [`Piece::write`].
+/// A closure that encodes list items incrementally, with the same contract as [`Piece::write`].
 type Writer = Box<dyn FnMut(&mut Vec<u8>, usize) -> bool + Send>;
 
 enum Piece {
@@ -82,8 +89,10 @@ enum Piece {
 }
 
 impl Piece {
-    /// Writes its next bytes, and returns whether it has more. `out` is shorter than `goal`, and
-    /// passes it by little more than [`WHOLE_BYTES`].
+    /// Appends the next bytes of this piece to `out`, and returns whether more remain.
+    ///
+    /// `out` must be shorter than `goal` on entry, and may exceed it by about [`WHOLE_BYTES`] on
+    /// return.
     fn write(&mut self, out: &mut Vec<u8>, goal: usize) -> bool {
         let room = goal - out.len();
         match self {
@@ -104,17 +113,18 @@ impl Piece {
     }
 }
 
+/// A response message whose large fields are encoded lazily while it is sent.
 pub struct Reply {
     format: Format,
     pieces: VecDeque<Piece>,
-    /// The bytes that the pieces have yet to write.
+    /// The number of encoded bytes that `pieces` have yet to produce.
     piece_bytes: usize,
-    /// It follows the pieces.
+    /// Already encoded bytes that are sent after `pieces`.
     tail: Vec<u8>,
 }
 
 impl Reply {
-    /// These bytes as they are.
+    /// Creates a reply from already encoded bytes.
     pub fn raw(format: Format, tail: Vec<u8>) -> Self {
         Self {
             format,
@@ -125,7 +135,7 @@ impl Reply {
     }
 
     pub fn of(format: Format, message: &impl Message) -> Self {
-        // The frame and a short list fit without a second allocation.
+        // Leave spare capacity for the frame header and a short list, to avoid reallocating.
         let mut tail = Vec::with_capacity(message.encoded_len() + 32);
         match format {
             Format::Grpc => message.encode(&mut tail).expect("a vector grows"),
@@ -134,7 +144,8 @@ impl Reply {
         Self::raw(format, tail)
     }
 
-    /// The content of a field of bytes.
+    /// Creates a reply that encodes the content of a `bytes` field: raw in protobuf, or as a base64
+    /// string in JSON.
     pub fn of_bytes(format: Format, bytes: Bytes) -> Self {
         let (mut reply, length) = (Self::raw(format, Vec::new()), bytes.len());
         match format {
@@ -148,12 +159,12 @@ impl Reply {
         reply
     }
 
-    /// The bytes that are left to send.
+    /// Returns the number of bytes that remain to be sent.
     pub fn bytes(&self) -> usize {
         self.piece_bytes + self.tail.len()
     }
 
-    /// Adds a field with the message that `show` makes of each item.
+    /// Appends a field that contains `items`, each encoded by `show`.
     pub fn with_items<T: Send + 'static>(
         self,
         field: Field,
@@ -195,14 +206,14 @@ impl Reply {
         }
     }
 
-    /// Adds a field with these bytes.
+    /// Appends a `bytes` field, unless `bytes` is `None`.
     pub fn with_bytes(self, field: Field, bytes: Option<Bytes>) -> Self {
         let Some(bytes) = bytes else { return self };
         let inner = Self::of_bytes(self.format, bytes);
         self.with_replies(field, vec![inner])
     }
 
-    /// Adds a field with other replies.
+    /// Appends a field whose values are the given nested replies.
     pub fn with_replies(self, field: Field, replies: Vec<Self>) -> Self {
         if replies.is_empty() {
             return self;
@@ -215,12 +226,13 @@ impl Reply {
         })
     }
 
-    /// A message that has this one as its only field.
+    /// Wraps this reply in an outer message, as that message's only field.
     pub fn inside(self, tag: u8, name: &'static str) -> Self {
         Self::of(self.format, &Empty {}).with_replies(Field::One(tag, name), vec![self])
     }
 
-    /// As it stands in a body.
+    /// Adds the framing required in an HTTP body: the gRPC length prefix, or a `result` wrapper and
+    /// newline for streamed JSON. Fails if the reply is 2 GiB or larger.
     pub fn framed(mut self, is_in_stream: bool) -> Result<Self> {
         let length = i32::try_from(self.bytes()).map_err(|_| Error::RESPONSE_TOO_LARGE)?;
         match self.format {
@@ -245,7 +257,7 @@ impl Reply {
         self.bytes() == 0
     }
 
-    /// The next `length` bytes, or all that are left.
+    /// Encodes and returns the next `length` bytes, or fewer at the end of the reply.
     pub fn next_chunk(&mut self, length: usize) -> Vec<u8> {
         if self.pieces.is_empty() && self.tail.len() <= length {
             return take(&mut self.tail);
@@ -258,7 +270,8 @@ impl Reply {
         chunk
     }
 
-    /// Writes until `out` has `goal` bytes. Afterwards the tail is empty.
+    /// Encodes into `out` until it holds at least `goal` bytes or the reply is exhausted. Always
+    /// leaves `tail` empty.
     fn write(&mut self, out: &mut Vec<u8>, goal: usize) {
         if !self.tail.is_empty() {
             self.add_pieces([], 0);

@@ -1,4 +1,5 @@
-//! Declares a message once, for protobuf and for JSON. So a build needs no `protoc`.
+//! A macro that derives both the protobuf and the JSON codec from one message declaration, so that
+//! the build does not need `protoc`.
 
 use base64::Engine;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
@@ -6,7 +7,8 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde_json::Value;
 
-/// A value in the JSON of etcd's gateway. `names` are those of an enumeration.
+/// Conversion to and from the JSON format of etcd's gRPC gateway. For an enum field, `names` lists
+/// the variant names.
 pub trait Json: Sized {
     fn write(&self, names: &[&str], out: &mut Vec<u8>);
     fn read(value: &Value, names: &[&str]) -> Result<Self, String>;
@@ -16,7 +18,8 @@ pub trait Message: prost::Message + Json + Clone + Default + 'static {}
 
 impl<T: prost::Message + Json + Clone + Default + 'static> Message for T {}
 
-/// Each field has its tag, its name, its name in JSON if that differs, and its kind.
+/// Declares message types. Each field is written as its protobuf tag, its name, an optional JSON
+/// name, and its type.
 macro_rules! messages {
     ($($(#[$doc:meta])* $name:ident {
         $($tag:tt $field:ident $($json:literal)?: $kind:ident $(($of:ident))? $([$names:ident])?),*
@@ -98,7 +101,7 @@ macro_rules! messages {
 }
 pub(crate) use messages;
 
-/// Begins a member of the object at the end of `out`.
+/// Appends `"name":` to the unfinished JSON object in `out`, preceded by a comma if needed.
 pub(crate) fn write_name(name: &str, out: &mut Vec<u8>) {
     if out.last() != Some(&b'{') {
         out.push(b',');
@@ -119,7 +122,8 @@ pub(crate) fn write_field<T: Json + Default + PartialEq>(
     }
 }
 
-/// Clients write `range_end` or `rangeEnd`.
+/// Parses a JSON value into `field` if its key matches `name`. Case and underscores are ignored,
+/// because clients send either `range_end` or `rangeEnd`.
 pub(crate) fn read_field<T: Json>(
     name: &str,
     field: &mut T,
@@ -151,7 +155,7 @@ fn number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
         .map_err(|_| "expected a whole number".to_owned())
 }
 
-/// Either alphabet, with or without padding.
+/// Decodes a standard or URL-safe base64 string, with or without padding.
 fn base64(value: &Value) -> Option<Bytes> {
     const LENIENT: GeneralPurpose = GeneralPurpose::new(
         &base64::alphabet::STANDARD,
@@ -205,7 +209,7 @@ impl Json for i32 {
             .map(|(number, _)| number);
         named
             .or_else(|| number(value).ok())
-            // etcd skips an unknown name.
+            // etcd ignores unknown enum names.
             .or(value.is_string().then_some(0))
             .ok_or_else(|| format!("expected one of {}", names.join(", ")))
     }

@@ -1,8 +1,9 @@
-//! Replaces the `:authority` of each request of HTTP/2, which no call needs.
+//! Overwrites the unused `:authority` header of each HTTP/2 request.
 //!
-//! Clients of gRPC put their whole target there, such as a URL or a list of addresses, and `h2`
-//! refuses such a request. The new value is never longer than the old one. So the header table of
-//! `h2` keeps at least the entries that the client's keeps, under the same numbers (RFC 7541).
+//! gRPC clients put their whole target there, such as a URL or a list of addresses, and `h2`
+//! rejects such a request. The new value is never longer than the old one, so the HPACK dynamic
+//! table of `h2` retains at least the entries that the client's table does, at the same indices
+//! (RFC 7541).
 
 use std::ops::Range;
 
@@ -11,19 +12,20 @@ const HEADERS: u8 = 1;
 const PADDED: u8 = 0x8;
 const PRIORITY: u8 = 0x20;
 
-/// The name in the static table, as plain text, and in Huffman's code. Each text has its length.
+/// The index of `:authority` in the HPACK static table.
 const NAME_INDEX: usize = 1;
+/// The header name `:authority` as a length-prefixed HPACK string, both plain and Huffman-coded.
 const NAMES: [&[u8]; 2] = [b"\x0a:authority", b"\x88\xb8\x3b\x53\x39\xec\x32\x7d\x7f"];
 const VALUE: &[u8] = b"\x01a";
 
-/// The bytes of the frame that begins with `head`, and whether it has a request's headers.
+/// Parses an HTTP/2 frame header. Returns the total frame length and whether it is a HEADERS frame.
 pub fn frame_of(head: &[u8; HEAD_BYTES]) -> (usize, bool) {
     let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
     (HEAD_BYTES + length, head[3] == HEADERS)
 }
 
-/// Rewrites a whole HEADERS frame in its place, and returns its new length. `h2` judges a frame
-/// that this cannot read.
+/// Rewrites the `:authority` value of a complete HEADERS frame in place, and returns the new frame
+/// length. A frame that cannot be parsed is left unchanged for `h2` to handle.
 pub fn replace(frame: &mut [u8]) -> usize {
     let has = |flag: u8| usize::from(frame[4] & flag != 0);
     let padding = has(PADDED) * usize::from(frame.get(HEAD_BYTES).copied().unwrap_or(0));
@@ -47,7 +49,7 @@ struct Fields<'a> {
 }
 
 impl Fields<'_> {
-    /// The place of the first literal value of `:authority`, with its length.
+    /// Returns the byte range of the first literal `:authority` value, including its length prefix.
     fn authority(mut self) -> Option<Range<usize>> {
         loop {
             let (bits, is_literal) = match self.bytes.get(self.at)? {
@@ -75,7 +77,7 @@ impl Fields<'_> {
         self.bytes.get(self.at - 1).copied().map(usize::from)
     }
 
-    /// An integer that begins in the lowest `bits` of a byte.
+    /// Decodes an HPACK integer with a prefix of `bits` bits.
     fn number(&mut self, bits: u8) -> Option<usize> {
         let full = (1 << bits) - 1;
         let mut number = self.byte()? & full;

@@ -10,10 +10,11 @@ use tokio::sync::mpsc;
 
 const BLOB_BYTES: usize = 64 << 10;
 
-/// Passes bytes from a thread to a task.
+/// A writer that sends backup data from a blocking thread to the async task that serves the client.
 struct Blobs {
     responses: mpsc::Sender<SnapshotResponse>,
-    /// It includes the hash, because some clients stop at 0.
+    /// The number of backup bytes left to send. Includes the trailing hash, because some clients
+    /// stop reading at 0.
     remaining_bytes: u64,
 }
 
@@ -37,13 +38,13 @@ impl Write for Blobs {
 }
 
 pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
-    // A survivor of a lost majority must still give its keys away.
+    // A backup must still be possible after the cluster has lost its quorum.
     if call.member.catch_up().await.is_err() {
         tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
     }
     let mut store = call.member.state().await?.store.clone();
     store.auth.check_root(&call.caller)?;
-    // The version only rises, so it can hold all that the clone has.
+    // The version never decreases, so one read after the clone can represent all of its data.
     let version = call.member.version();
     store.cluster.earlier_terms = call.member.header(0).unwrap_or_default().raft_term;
     let view = store.clone();

@@ -1,4 +1,4 @@
-//! The response that tells a client what its request has done.
+//! Converts the result of a key-value operation into its response message.
 
 use crate::api::framing::Format;
 use crate::api::messages::{DeleteResponse, Done, Header, RangeResponse, TxnResponse};

@@ -1,4 +1,5 @@
-//! The service Health of gRPC. As in etcd, it knows only the whole server, whose name is empty.
+//! The gRPC Health service. As in etcd, it reports only on the server as a whole, under the empty
+//! service name.
 
 use super::call::{Answer, Call};
 use super::member::Condition;
@@ -37,7 +38,8 @@ pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
     }))
 }
 
-/// Sends the status, and each change of it. It outlasts the faults that end other streams.
+/// Streams the health status and every change to it. Unlike other streams, this one stays open
+/// during disk faults and leader loss.
 pub async fn watch(call: &Call, request: HealthRequest, sink: &Sink) -> Result<()> {
     let (mut condition, mut sent) = (call.member.condition.subscribe(), None);
     loop {

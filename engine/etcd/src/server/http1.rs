@@ -1,4 +1,4 @@
-//! Serves one connection of HTTP/1.1: pages, and calls in JSON.
+//! Serves an HTTP/1.1 connection: the JSON gateway and the plain HTTP endpoints.
 
 use super::outlet::{Body, Outlet};
 use super::routes::{self, Connection};
@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// `received` are the first bytes of `stream`. After `ending`, it takes no further request.
+/// Serves an HTTP/1.1 connection, and shuts it down gracefully once `ending` completes. `received`
+/// holds the bytes already read from `stream`.
 pub async fn serve(
     connection: &Arc<Connection>,
     stream: Box<dyn Stream>,
@@ -39,7 +40,7 @@ pub async fn serve(
         Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(Duration::from_secs(600))
-            // Otherwise it would copy each message as a whole.
+            // Without vectored writes, hyper would copy each whole message into its buffer.
             .writev(true)
             .max_buf_size(64 << 10)
             .serve_connection(TokioIo::new(tokio::io::join(reader, writer)), service)

@@ -1,5 +1,5 @@
-//! Serves one connection of HTTP/2. Its task also runs all its calls, so the responses that become
-//! ready together leave in one write.
+//! Serves an HTTP/2 connection. One task runs the connection and all of its calls, so responses
+//! that become ready together are sent in one write.
 
 use super::budget::{STALL, STREAMS_MAX};
 use super::outlet::{Chunk, Outlet};
@@ -29,15 +29,16 @@ fn builder() -> Builder {
         .max_header_list_size(256 << 10)
         .max_send_buffer_size(CHUNK_BYTES)
         .initial_window_size(256 << 10)
-        // It is wider than the budget for requests, which bounds the memory. See `Source::buffer`.
+        // The window exceeds the request budget, which is what bounds memory. See `Source::buffer`.
         .initial_connection_window_size(1 << 30);
     builder
 }
 
-/// After `ending`, it takes no further request.
+/// Serves an HTTP/2 connection, and shuts it down gracefully once `ending` completes.
 pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<Output = ()>) {
     let mut ending = pin!(ending);
-    // Clients of gRPC wait for the greeting, and call other members meanwhile. Probes do not wait.
+    // Delay the handshake until the member is ready, so that gRPC clients use other members
+    // meanwhile. Probes send their request without waiting for it.
     tokio::select! {
         biased;
         _ = connection.member.cluster.wait() => {}
@@ -62,7 +63,7 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
             let outlet = Outlet::Http2 { head, body: None };
             calls.push(routes::serve(connection, request.map(Inlet::Http2), outlet));
         }
-        // If these calls respond at once, `h2` asks for another round.
+        // If these calls respond immediately, `h2` wakes this task again.
         run_woken(&mut calls, cx);
         match socket.poll_send(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(()),
@@ -76,8 +77,10 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
     }
 }
 
-/// Each call ends its own turn. With tokio's budget for a task, each round would visit all woken
-/// calls and serve only a few of them.
+/// Polls all calls that have been woken, relying on each to yield by itself.
+///
+/// Tokio's cooperative budget is disabled, because with it each iteration would poll every woken
+/// call but let only a few make progress.
 fn run_woken(calls: &mut FuturesUnordered<impl Future<Output = ()>>, cx: &mut Context<'_>) {
     let _ = pin!(unconstrained(async {
         while calls.next().await.is_some() {}

@@ -1,4 +1,5 @@
-//! Hashes and checks passwords with bcrypt, on threads that give way to those of the log.
+//! Hashes and verifies passwords with bcrypt, on low-priority threads so that the log's threads are
+//! not delayed.
 
 use crate::api::error::{Error, INVALID_ARGUMENT, Result, UNKNOWN};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -6,9 +7,10 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
-/// bcrypt ignores the rest.
+/// The maximum password length. bcrypt would ignore any further bytes.
 const PASSWORD_BYTES_MAX: usize = 72;
-/// A busy thread of the node gets three times as much of a CPU.
+/// The nice increment of bcrypt threads, which gives them a third of the CPU share of a normal
+/// thread.
 const NICENESS: i32 = 5;
 
 pub struct Passwords {
@@ -25,7 +27,8 @@ impl Passwords {
         }
     }
 
-    /// A client gives a password, or else a hash in base64.
+    /// Returns the bcrypt hash of `password`. If the client supplied only a precomputed hash in
+    /// `hashed`, decodes that from base64 instead.
     pub async fn hash(&self, password: String, hashed: &str) -> Result<Bytes> {
         if password.is_empty() && !hashed.is_empty() {
             let wrong = |_| Error::new(INVALID_ARGUMENT, "hashedPassword is not in base64");
@@ -47,7 +50,8 @@ impl Passwords {
         Ok(self.run(verify).await? == Some(true))
     }
 
-    /// Each piece of work gets a new thread, because a thread cannot take its priority back.
+    /// Runs `work` on a new low-priority thread. Pool threads cannot be used, because a thread
+    /// cannot raise its priority again.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
         let turn = Arc::clone(&self.threads).acquire_owned().await;
         let (done, result) = oneshot::channel();

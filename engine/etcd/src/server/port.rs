@@ -1,4 +1,4 @@
-//! A socket that listens, on TCP or in the file system, and its connections.
+//! A common interface for TCP and Unix domain listeners and their connections.
 
 use super::socket::Stream;
 use rustix::net::{RecvFlags, recv, sockopt};
@@ -18,7 +18,8 @@ pub(super) enum Accepted {
 }
 
 impl Listening {
-    /// A client of a Unix socket has no address, so the log shows it as `0.0.0.0:0`.
+    /// Accepts a connection. Clients of a Unix socket have no address, and are reported as
+    /// `0.0.0.0:0`.
     pub(super) async fn accept(&self) -> io::Result<(Accepted, SocketAddr)> {
         match self {
             Self::Tcp(socket) => {
@@ -36,7 +37,7 @@ impl Listening {
 }
 
 impl Accepted {
-    /// The byte stays unread. `None`: the client has left.
+    /// Peeks at the first byte without consuming it. Returns `None` if the client disconnects.
     pub(super) async fn first_byte(&self) -> Option<u8> {
         let mut byte = [0];
         let count = match self {

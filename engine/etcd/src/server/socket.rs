@@ -1,7 +1,7 @@
-//! The socket of a connection of HTTP/2, with a buffer in each direction.
+//! The socket of an HTTP/2 connection, buffered in both directions.
 //!
-//! `h2` flushes after each frame above 1 KiB. Here that does nothing, and the connection calls
-//! [`Socket::poll_send`] once for all responses of a round.
+//! `h2` flushes after each frame above 1 KiB. To batch writes, flushing is a no-op here, and the
+//! connection calls [`Socket::poll_send`] once per iteration for all responses.
 
 use super::authority::{self, HEAD_BYTES};
 use bytes::{Buf, BytesMut};
@@ -14,13 +14,13 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// `h2` refuses a longer frame.
+/// The size of the largest HTTP/2 frame that `h2` accepts.
 const FRAME_BYTES_MAX: usize = HEAD_BYTES + (16 << 10);
 const READ_BYTES: usize = 16 << 10;
-/// Writes wait while so many bytes are unsent.
+/// The number of buffered unsent bytes at which further writes wait.
 const UNSENT_MAX: usize = 128 << 10;
 
-/// The totals of all sockets, without the bytes that TLS adds.
+/// The total bytes sent on all HTTP/2 client connections, excluding TLS overhead.
 pub static SENT_BYTES: AtomicU64 = AtomicU64::new(0);
 pub static RECEIVED_BYTES: AtomicU64 = AtomicU64::new(0);
 
@@ -31,18 +31,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 struct Buffered {
     stream: Box<dyn Stream>,
     received: BytesMut,
-    /// The number of bytes at the start of `received` that may go to `h2`. Some are yet to come.
+    /// The number of bytes at the start of `received` that may be passed to `h2`. Exceeds the
+    /// buffer's length while a frame is still arriving.
     checked: usize,
     has_request: bool,
     unsent: BytesMut,
 }
 
-/// All clones are used by one task.
+/// A shared handle to a buffered HTTP/2 socket. All clones are used by the same task.
 #[derive(Clone)]
 pub struct Socket(Arc<Mutex<Buffered>>);
 
 impl Buffered {
-    /// Returns 0 at the end of the stream.
+    /// Reads from the stream into the receive buffer. Returns the number of bytes read, which is 0
+    /// at EOF.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         self.received.reserve(READ_BYTES / 2);
         let read = ready!(pin!(self.stream.read_buf(&mut self.received)).poll(cx))?;
@@ -51,7 +53,8 @@ impl Buffered {
         Poll::Ready(Ok(read))
     }
 
-    /// Passes over the frames that have arrived. Headers wait until they are whole.
+    /// Scans newly received frames and rewrites their `:authority` header. A HEADERS frame is held
+    /// back until it is complete.
     fn check_frames(&mut self) {
         let (mut from, mut to) = (self.checked, self.checked);
         let bytes = &mut self.received;
@@ -96,7 +99,8 @@ impl Buffered {
 }
 
 impl Socket {
-    /// `received` begins with [`PREFACE`].
+    /// Wraps `stream` in buffers. `received` holds the bytes already read from it, starting with
+    /// [`PREFACE`].
     pub fn new(stream: Box<dyn Stream>, received: &[u8]) -> Self {
         let mut buffered = Buffered {
             stream,
@@ -111,7 +115,7 @@ impl Socket {
         Self(Arc::new(Mutex::new(buffered)))
     }
 
-    /// Waits until the client has begun a request, has sent much else, or has left.
+    /// Polls until the client starts a request, sends `READ_BYTES` of other data, or disconnects.
     pub fn poll_request(&self, cx: &mut Context<'_>) -> Poll<()> {
         let own = &mut *self.0.lock();
         while !own.has_request

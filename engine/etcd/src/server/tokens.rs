@@ -1,4 +1,4 @@
-//! The kind of token that `--auth-token` chooses, and the keys of JWT.
+//! Parses `--auth-token`, and signs and verifies JWTs.
 
 use crate::api::error::{Error, Result, UNKNOWN};
 use crate::state::rights::Caller;
@@ -13,13 +13,13 @@ use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
 const JWT_TTL: Duration = Duration::from_mins(5);
 
 pub enum Tokens {
-    /// They end after this time without use.
+    /// Random tokens that expire after being unused for the given duration.
     Simple(Duration),
     Signed(Box<Signer>),
 }
 
 pub struct Signer {
-    /// Without it, another program signs the tokens.
+    /// The JWT signing key, or `None` if tokens are signed externally and only verified here.
     private: Option<EncodingKey>,
     public: DecodingKey,
     validation: Validation,
@@ -29,13 +29,15 @@ pub struct Signer {
 #[derive(Serialize, Deserialize)]
 struct Claims {
     username: String,
-    /// Some programs write whole numbers with a fraction.
+    /// The auth revision at which the token was issued. Any JSON number is accepted, because some
+    /// issuers write integers as floats.
     revision: serde_json::Number,
     exp: Option<serde_json::Number>,
 }
 
 impl Tokens {
-    /// `text` is `simple`, or such as `jwt,priv-key=FILE,sign-method=RS256,ttl=10m`.
+    /// Parses the value of `--auth-token`, such as `simple` or
+    /// `jwt,priv-key=FILE,sign-method=RS256,ttl=10m`.
     pub fn of(text: &str, simple_ttl: Duration) -> std::result::Result<Self, String> {
         let (kind, rest) = text.split_once(',').unwrap_or((text, ""));
         let mut options = BTreeMap::new();
@@ -71,7 +73,7 @@ impl Signer {
         let mut validation = Validation::new(algorithm);
         validation.required_spec_claims.clear();
         (validation.leeway, validation.validate_nbf) = (0, true);
-        // As in etcd, a token has ended in the second that it names.
+        // As in etcd, a token is already expired during the second given in `exp`.
         validation.reject_tokens_expiring_in_less_than = 1;
         validation.validate_aud = false;
         let mut signer = Self {
@@ -107,7 +109,7 @@ impl Signer {
         )
     }
 
-    /// `None` if the token is forged or has ended.
+    /// Verifies a JWT and returns its user, or `None` if the token is invalid or expired.
     pub fn verify(&self, token: &str) -> Option<Caller> {
         let data = jsonwebtoken::decode::<Claims>(token, &self.public, &self.validation).ok()?;
         let revision = data.claims.revision.as_f64()? as u64;
@@ -147,7 +149,7 @@ fn keys(
     Ok((private.map(|(key, _)| key), public))
 }
 
-/// The key, and the bits of its public half.
+/// Loads a PEM private key. Returns the signing key and the raw bytes of its public key.
 fn private_key(
     path: &str,
     family: AlgorithmFamily,
@@ -189,7 +191,7 @@ fn private_key(
     both().ok_or_else(|| format!("the key in {path} does not fit sign-method, or is too short"))
 }
 
-/// The bits of a public key, or of the key in a certificate.
+/// Loads the raw bytes of a public key from a PEM file that contains the key or a certificate.
 fn public_key(path: &str) -> std::result::Result<Vec<u8>, String> {
     let pem = crate::tls::read(path)?;
     let bits = |info: &SubjectPublicKeyInfo<'_>| info.subject_public_key.data.to_vec();

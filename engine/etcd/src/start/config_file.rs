@@ -1,19 +1,19 @@
-//! Finds the flag for each key of etcd's config file.
+//! Maps the keys of etcd's YAML config file to flag names.
 
 use super::yaml::{self, Node, Section};
 
 const TLS_SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
 
-/// A key with a value that is not empty.
+/// A config file setting with a non-empty value.
 pub struct Entry {
-    /// As the file has it, for messages.
+    /// The key as written in the config file, for error messages.
     pub key: String,
-    /// It may be unknown.
+    /// The flag name that the key maps to, which is not necessarily a known flag.
     pub flag: String,
-    /// The value, or the values of a list. `None`: it has a section.
+    /// The scalar value or the list items, or `None` if the value is nested more deeply.
     pub items: Option<Vec<String>>,
     pub is_list: bool,
-    /// It stands in a section of TLS.
+    /// Whether the setting is in the client or peer `transport-security` section.
     pub is_about_tls: bool,
 }
 
@@ -36,14 +36,14 @@ impl Entry {
     }
 }
 
-/// The keys with a value, each also in lower case.
+/// Returns the non-empty settings of a section, as `(key, lowercase key, value)`.
 fn filled(section: &Section) -> impl Iterator<Item = (&String, String, &Node)> {
     (section.iter())
         .filter(|(_, value)| !value.is_empty())
         .map(|(key, value)| (key, key.to_lowercase(), &**value))
 }
 
-/// A later entry overrides an earlier one.
+/// Parses a config file into a list of settings, in which later entries override earlier ones.
 pub fn entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
     let (document, has_more) = yaml::first_document(bytes)?;
     let (mut outer, mut inner) = (Vec::new(), Vec::new());
@@ -58,7 +58,7 @@ pub fn entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
             "client-transport-security" => client_flag,
             "peer-transport-security" => peer_flag,
             "socket-options" => |key| format!("socket-{key}"),
-            // Only these sections give etcd a revocation list.
+            // These sections are the only way to configure a revocation list in etcd's config file.
             "clienttlsinfo" => |key| key.replace("crlfile", "client-crl-file"),
             "peertlsinfo" => |key| key.replace("crlfile", "peer-crl-file"),
             "discovery-config" if uses_discovery(value) => {
@@ -100,7 +100,8 @@ fn client_flag(key: &str) -> String {
     }
 }
 
-/// The samples of older releases repeat `peer-` in this section.
+/// Maps a key in the `peer-transport-security` section to its flag. Accepts a redundant `peer-`
+/// prefix, which older etcd sample configs use.
 fn peer_flag(key: &str) -> String {
     match key {
         "allowed-cn" | "allowed-hostname" => format!("peer-cert-{key}"),
@@ -108,7 +109,8 @@ fn peer_flag(key: &str) -> String {
     }
 }
 
-/// Programs that write all of etcd's settings give this section timeouts, also while it is off.
+/// Returns whether a `discovery-config` section actually enables discovery. Generated config files
+/// set timeouts there even when it is disabled.
 fn uses_discovery(value: &Node) -> bool {
     let Node::Section(section) = value else {
         return false;

@@ -1,14 +1,20 @@
-//! Collects etcd's settings from arguments, variables and its YAML file, with Go's syntax.
+//! Collects etcd's settings from arguments, environment variables and the YAML config file, using
+//! Go's flag syntax.
+//!
+//! Each flag is either supported (listed in `usage.txt`), ignored with a warning (tuning that has
+//! no meaning here), or rejected because ignoring it would be unsafe. As in etcd, the config file
+//! takes precedence. A name that resembles a supported flag is an error, so that a typo cannot
+//! silently disable a security setting.
 
 use super::config_file::{self, Entry};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
 
-/// It is also the list of the flags that count.
+/// The `--help` text, which is also parsed to obtain the list of supported flags.
 pub const USAGE: &str = include_str!("usage.txt");
 
-/// Flags without an effect here.
+/// The etcd flags that are accepted but have no effect.
 const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-snapshots max-wals \
     initial-election-tick-advance memory-mlock backend-bbolt-freelist-type backend-batch-interval \
     backend-batch-limit max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval \
@@ -31,15 +37,16 @@ const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-sna
     stop-grpc-service-on-defrag set-member-localaddr snapshot-catch-up-entries \
     skip-client-san-verification";
 
-/// Variables of the scripts in Bitnami's image. Those scripts also copy each `ETCD_CFG_*` into the
-/// config file.
+/// The `ETCD_*` variables used by the scripts in Bitnami's container image, which are ignored here.
+/// Those scripts also copy each `ETCD_CFG_*` variable into the config file.
 const BITNAMI: &str = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR BASE_DIR VOLUME_DIR BIN_DIR TMP_DIR \
     SNAPSHOTS_DIR SNAPSHOT_HISTORY_LIMIT INIT_SNAPSHOTS_DIR INIT_SNAPSHOT_FILENAME ON_K8S \
     NEW_MEMBERS_ENV_FILE DAEMON_USER DAEMON_GROUP ROOT_PASSWORD CLUSTER_DOMAIN ACTIVE_ENDPOINTS \
     START_FROM_SNAPSHOT DISASTER_RECOVERY PREUPGRADE_START_DELAY EXTRA_AUTH_FLAGS PID_FILE \
     DISABLE_STORE_MEMBER_ID DISABLE_PRESTOP";
 
-/// Flags that stop the start unless they are empty or have the value after `=`.
+/// Unsupported flags, with advice for the operator. Startup fails unless such a flag is empty or
+/// has the harmless value shown after `=`.
 const REFUSED: [(&str, &str); 2] = [
     (
         "cors=* host-whitelist=* ca-file peer-ca-file crl-file",
@@ -54,10 +61,10 @@ const REFUSED: [(&str, &str); 2] = [
 #[derive(Default)]
 pub struct Flags {
     values: BTreeMap<String, String>,
-    /// The values of `--quorate`.
+    /// The `KEY=VALUE` engine settings passed with `--quorate`.
     pub engine: Vec<String>,
     pub ignored: Vec<String>,
-    /// The flags for which the config file has another value.
+    /// The flags whose values were overridden by the config file.
     pub overridden: Vec<String>,
 }
 
@@ -66,7 +73,7 @@ fn is_of_bitnami(variable: &str) -> bool {
     BITNAMI.split(' ').any(|known| Some(known) == name)
 }
 
-/// A boolean of Go or of YAML.
+/// Parses a boolean in Go or YAML syntax.
 fn boolean(text: &str) -> Option<bool> {
     match &*text.to_lowercase() {
         "true" | "t" | "1" | "yes" | "y" | "on" => Some(true),
@@ -75,7 +82,8 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// The digits of a whole number that Go or YAML writes in another way, such as `8.5e+09`.
+/// Converts an integer in another Go or YAML notation, such as `0x10` or `8.5e+09`, to plain
+/// decimal digits.
 fn in_digits(text: &str) -> Option<String> {
     let text = text.replace('_', "").to_lowercase();
     let radix = [("0x", 16), ("0o", 8), ("0b", 2)]
@@ -95,7 +103,7 @@ fn counted() -> impl Iterator<Item = &'static str> {
         .filter_map(|line| line.strip_prefix("  --")?.split(' ').next())
 }
 
-/// Each with its harmless value and its advice.
+/// Returns each unsupported flag as `((name, harmless value), advice)`.
 fn refused() -> impl Iterator<Item = ((&'static str, &'static str), &'static str)> {
     REFUSED.into_iter().flat_map(|(names, advice)| {
         names
@@ -104,7 +112,7 @@ fn refused() -> impl Iterator<Item = ((&'static str, &'static str), &'static str
     })
 }
 
-/// A flag that matters, and that `name` may mean.
+/// Returns a supported or rejected flag of which `name` is a likely misspelling.
 fn similar(name: &str) -> Option<&'static str> {
     let known = counted().chain(refused().map(|((name, _), _)| name));
     known
@@ -140,7 +148,7 @@ impl Flags {
             let value = value
                 .or((!needs_value).then_some("true"))
                 .ok_or_else(|| format!("--{name} needs a value"))?;
-            // The last of two arguments counts.
+            // If a flag is repeated, the last value wins.
             flags
                 .values
                 .remove(name.trim_start_matches("experimental-"));
@@ -150,7 +158,7 @@ impl Flags {
             if variable.starts_with("etcd_") || is_of_bitnami(&variable) {
                 flags.ignored.push(variable);
             } else if let Some(name) = variable.strip_prefix("ETCD_") {
-                // Other programs set such variables, too.
+                // Unknown names are allowed, because other software also sets `ETCD_*` variables.
                 flags.set(
                     &variable,
                     &name.to_lowercase().replace('_', "-"),
@@ -168,12 +176,14 @@ impl Flags {
         flags.check_ignored().map(|()| flags)
     }
 
-    /// Bitnami's scripts are to turn authentication on.
+    /// Returns whether `ETCD_ROOT_PASSWORD` is set, which asks Bitnami's scripts to enable
+    /// authentication.
     pub fn has_root_password(&self) -> bool {
         self.ignored.iter().any(|name| name == "ETCD_ROOT_PASSWORD")
     }
 
-    /// An unknown variable may be meant as the missing file, or as the authority that TLS lacks.
+    /// Fails if an ignored setting looks like a misnamed config file or CA setting, and the real
+    /// setting is missing.
     fn check_ignored(&self) -> Result<(), String> {
         let has_file = !self.text("config-file").is_empty();
         let unknown = || {
@@ -214,7 +224,7 @@ impl Flags {
         Ok(())
     }
 
-    /// The file wins over flags and variables, as in etcd.
+    /// Applies the config file. As in etcd, it overrides flags and environment variables.
     fn set_from_file(&mut self, bytes: &[u8]) -> Result<(), String> {
         let before = self.values.clone();
         for entry in config_file::entries(bytes)? {
@@ -244,7 +254,7 @@ impl Flags {
         match name {
             "config-file" => self.ignored.push(entry.key),
             "quorate" => self.engine.extend(items),
-            // The flag separates its names by commas, so it would allow other names.
+            // The flag is comma-separated, so such an item would allow unintended names.
             _ if name.contains("cert-allowed") && entry.is_list && items.iter().any(is_unclear) => {
                 return Err(format!("{key} has an empty name, or one with a comma"));
             }
@@ -297,7 +307,7 @@ impl Flags {
         Ok(())
     }
 
-    /// It is empty if the flag is not given.
+    /// Returns the value of a flag, or an empty string if it is not set.
     pub fn text(&self, name: &str) -> &str {
         assert!(counted().any(|known| known == name), "{name}");
         self.values.get(name).map_or("", |text| text)

@@ -1,8 +1,8 @@
-//! The folder `member`, in which etcd keeps its data.
+//! A placeholder for the `member` directory in which etcd keeps its data.
 //!
-//! Installers take `member/wal` for the sign of an earlier start, and remove `member` to wipe a
-//! member. So our directories have one too. Its `snap` is a plain file, on which etcd fails before
-//! it writes anything.
+//! Installers treat `member/wal` as evidence of an earlier start, and delete `member` to wipe a
+//! member, so quorate-etcd creates the directory too. Its `snap` entry is a regular file, which
+//! makes etcd fail before it writes anything.
 
 use super::directory::{self, Mark, sync_dir};
 use crate::server::member::{Member, random_id};
@@ -17,7 +17,7 @@ pub const MEMBER: &str = "member";
 const TICK: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(10);
 const UNFINISHED: &str = "member.unfinished";
-/// Its last line is a [`Mark`].
+/// The path of the placeholder WAL file, whose last line is a JSON-encoded [`Mark`].
 const MARKED: &str = "wal/quorate-etcd.wal";
 const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cannot start. The data \
                     is in the\nfiles beside the folder `member`. If you remove that folder, the \
@@ -26,7 +26,7 @@ const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cann
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Owner {
-    /// The folder is missing or empty.
+    /// The `member` directory is missing or empty.
     Nobody,
     Quorate,
     Etcd,
@@ -35,7 +35,7 @@ pub enum Owner {
 pub fn owner(dir: &Path) -> Result<Owner, String> {
     let member = dir.join(MEMBER);
     match member.read_dir().map(|mut names| names.next()) {
-        // A link to a disk that is not mounted is no wipe.
+        // A dangling symlink to an unmounted disk does not count as a wipe.
         Err(error) if error.kind() == io::ErrorKind::NotFound && !member.is_symlink() => {
             Ok(Owner::Nobody)
         }
@@ -46,8 +46,8 @@ pub fn owner(dir: &Path) -> Result<Owner, String> {
     }
 }
 
-/// Returns whether the folder has been made. Release 0.3.0 would refuse the directory with it, so a
-/// cluster of version 1 gets none.
+/// Creates or updates the `member` directory, and returns whether that succeeded. Does nothing at
+/// state version 1, because release 0.3.0 rejects a data directory that contains it.
 pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
     while member.version() == 0 {
         sleep(TICK).await;
@@ -59,7 +59,8 @@ pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
     made.inspect_err(|error| tracing::warn!("{error}")).is_ok()
 }
 
-/// Waits for the upgrade of the cluster, or for room on the disk.
+/// Retries creating the `member` directory until it succeeds, which may require a cluster upgrade
+/// or free disk space.
 pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
     while !is_made {
         sleep(if member.version() < 2 { TICK } else { RETRY }).await;
@@ -67,7 +68,8 @@ pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
     }
 }
 
-/// The note comes last, so that a kill never looks like a wipe.
+/// Creates or updates the `member` directory. It is recorded in the stored flags only afterwards,
+/// so that a crash is never mistaken for a wipe.
 fn make(dir: &Path) -> Result<(), String> {
     let is_noted = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
     let mark = match owner(dir)? {
@@ -78,7 +80,7 @@ fn make(dir: &Path) -> Result<(), String> {
             directory::write_whole(&path, |file| write_note(file, mark))?;
             mark
         }
-        // The folder has gone since the note, and the next start must see that.
+        // The directory was removed after being recorded, and the next start must detect that.
         _ if is_noted => return Ok(()),
         _ => {
             let (random, starts) = (random_id(), 0);

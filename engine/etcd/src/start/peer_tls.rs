@@ -1,4 +1,4 @@
-//! Turns the flags for TLS between peers into settings of the engine.
+//! Translates the peer TLS flags into engine settings.
 
 use super::cluster::Cluster;
 use super::flags::Flags;
@@ -16,14 +16,15 @@ use std::sync::Arc;
 
 #[derive(Default)]
 pub struct Peers {
-    /// The peer port lets in nobody without a certificate.
+    /// Whether the peer port requires a client certificate.
     pub need_certificate: bool,
     self_signed: Option<SelfSigned>,
-    /// Each file in memory, with the certificate that it holds.
+    /// The path of each in-memory key store, paired with the path of the certificate file it was
+    /// built from.
     key_stores: Vec<(String, String)>,
 }
 
-/// Checks the flags and their files, and writes nothing.
+/// Validates the peer TLS flags and files, and applies them to `config`. Writes nothing to disk.
 pub fn configure(
     mut config: Config,
     flags: &Flags,
@@ -70,19 +71,22 @@ pub fn configure(
 }
 
 impl Peers {
-    /// Call it once the node has started.
+    /// Saves the self-signed peer certificate, if there is one. Call this once the node has
+    /// started.
     pub fn save_certificate(&self) {
         self.self_signed.iter().for_each(SelfSigned::save);
     }
 
-    /// Names the operator's files where a message of the engine names those in memory.
+    /// Replaces the paths of in-memory key stores in an engine message with the operator's
+    /// certificate paths.
     pub fn with_real_paths(&self, message: String) -> String {
-        // The later path may begin with the earlier one.
+        // Replace in reverse order, because an earlier path may be a prefix of a later one.
         let stores = self.key_stores.iter().rev();
         stores.fold(message, |text, (joined, real)| text.replace(joined, real))
     }
 
-    /// The engine follows one file with certificate and key. This one never reaches a disk.
+    /// Combines a certificate and its key into the single file that the engine expects, and returns
+    /// its path. The file exists only in memory, and is updated when the originals change.
     fn join_in_memory(
         &mut self,
         files: Files,
@@ -102,7 +106,8 @@ impl Peers {
     }
 }
 
-/// The separate certificate for calling peers.
+/// Returns the files of the separate client certificate for outgoing peer connections, if one is
+/// configured.
 fn caller_files(flags: &Flags, own: Option<&Files>) -> Result<Option<Files>, &'static str> {
     match ["peer-client-cert-file", "peer-client-key-file"].map(|name| flags.text(name)) {
         ["", ""] => Ok(None),
@@ -120,7 +125,8 @@ fn caller_files(flags: &Flags, own: Option<&Files>) -> Result<Option<Files>, &'s
     }
 }
 
-/// The operator wants certificates, and has asked for no peers. Only this process has the key.
+/// Locks down the peer port with a generated certificate whose key only this process has. Used when
+/// clients need certificates and no peers are configured.
 fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
     Ok(config
@@ -131,7 +137,7 @@ fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
         .set("ssl.truststore.certificates", own.cert.pem()))
 }
 
-/// Turns TLS on, with all settings but the own certificate.
+/// Enables peer TLS in `config`, with all settings except this member's own certificate.
 fn with_limits(config: Config, files: &Files) -> Config {
     let versions = files.versions.iter().map(|one| match one.version {
         rustls::ProtocolVersion::TLSv1_2 => "TLSv1.2",

@@ -1,4 +1,4 @@
-//! The meaning of the flags for users and for the member calls.
+//! Interprets the flags for authentication and membership changes.
 
 use super::flags::Flags;
 use crate::server::member::Rules;

@@ -1,4 +1,5 @@
-//! The certificates of `--auto-tls` and `--peer-auto-tls`, in the files where etcd has them.
+//! Self-signed certificates for `--auto-tls` and `--peer-auto-tls`, stored at the same paths as in
+//! etcd.
 
 use super::directory;
 use super::flags::Flags;
@@ -18,11 +19,12 @@ use std::time::Duration;
 use x509_parser::time::ASN1Time;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// A date in a certificate has four digits for its year.
+/// The maximum certificate validity in years, which keeps the expiry year within X.509's four
+/// digits.
 const YEARS_MAX: u32 = 5000;
 
 pub struct SelfSigned {
-    /// In PEM.
+    /// The PEM-encoded certificate.
     pub cert: String,
     pub key: String,
     pub identity: Arc<CertifiedKey>,
@@ -31,8 +33,10 @@ pub struct SelfSigned {
 }
 
 impl SelfSigned {
-    /// The stored certificate while it is valid, or a new one for `urls`. This writes nothing,
-    /// because a wrong flag may still stop the start. `side` is `client` or `peer`.
+    /// Loads the stored certificate if it is still valid, or generates one for `urls`. `side` is
+    /// `client` or `peer`.
+    ///
+    /// Nothing is written yet, because an invalid flag may still abort startup.
     pub fn new<'a>(
         flags: &Flags,
         data_dir: &Path,
@@ -69,7 +73,8 @@ impl SelfSigned {
         })
     }
 
-    /// A failure only warns, so that a member with a full disk still starts.
+    /// Writes a newly generated certificate and key to disk. A failure is only logged, so that a
+    /// member with a full disk still starts.
     pub fn save(&self) {
         let write = |name, text: &str, mode| {
             directory::write_whole(&self.dir.join(name), |mut file| {
@@ -92,7 +97,8 @@ impl SelfSigned {
     }
 }
 
-/// A certificate and its key.
+/// Generates a self-signed certificate for `urls`, and returns it with its private key, both in
+/// PEM.
 fn generate<'a>(
     urls: impl Iterator<Item = &'a Url>,
     years: u32,
@@ -102,7 +108,7 @@ fn generate<'a>(
     params.distinguished_name = DistinguishedName::new();
     (params.distinguished_name).push(DnType::OrganizationName, "etcd");
     let now = ASN1Time::now().to_datetime();
-    // The clock of a client may lag.
+    // Backdate the certificate to tolerate clock skew.
     (params.not_before, params.not_after) = (now - DAY, now + DAY * 365 * years);
     let key = KeyPair::generate()?;
     Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))

@@ -1,4 +1,4 @@
-//! The meaning of the flags for TLS, for clients and for peers.
+//! Interprets and validates the client and peer TLS flags.
 
 use super::flags::Flags;
 use crate::tls::Files;
@@ -6,11 +6,12 @@ use rustls::SupportedCipherSuite;
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 use rustls::version::{TLS12, TLS13};
 
-/// Go takes these names, but always allows all suites of TLS 1.3.
+/// The TLS 1.3 cipher suite names. As in Go, they are accepted but have no effect, because these
+/// suites are always enabled.
 const OF_TLS_13: &str =
     "TLS_AES_128_GCM_SHA256 TLS_AES_256_GCM_SHA384 TLS_CHACHA20_POLY1305_SHA256";
 
-/// Go has these suites, and rustls does not.
+/// The cipher suites that Go supports but rustls does not.
 const ONLY_IN_GO: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA \
     TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA \
     TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256 TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256 \
@@ -23,8 +24,10 @@ pub fn no_certificate(side: &str) -> String {
     format!("a URL with https needs --{side}cert-file and --{side}key-file, or --{side}auto-tls")
 }
 
-/// `side` is empty or `peer-`. `is_used`: one of its URLs has https. A result without a
-/// certificate asks for a self-signed one.
+/// Reads the TLS flags with the prefix `side`, which is empty for clients or `peer-` for peers.
+///
+/// `is_used` says whether any of the listeners uses TLS; if not, the result is `None`. An empty
+/// certificate path in the result requests a self-signed certificate.
 pub fn files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, String> {
     let [cert, key, authority] = ["cert-file", "key-file", "trusted-ca-file"]
         .map(|name| flags.text(&format!("{side}{name}")).to_owned());
@@ -87,7 +90,8 @@ fn names(flags: &Flags, flag: &str) -> Result<Vec<String>, String> {
     names.map(Option::unwrap_or_default)
 }
 
-/// Both sides have the same versions and suites, so only one of them `warns`.
+/// Applies the TLS version and cipher suite flags to `files`. Clients and peers share these flags,
+/// so only one caller sets `warns`, to avoid duplicate warnings.
 fn limit_protocols(flags: &Flags, files: &mut Files, warns: bool) -> Result<(), String> {
     let [min, max] = ["tls-min-version", "tls-max-version"]
         .map(|name| flags.choice(name, &[("TLS1.2", 0), ("TLS1.3", 1)]));
@@ -129,7 +133,8 @@ fn limit_protocols(flags: &Flags, files: &mut Files, warns: bool) -> Result<(), 
     Ok(())
 }
 
-/// A suite of TLS 1.2. Go also knows those with ChaCha20 without their hash.
+/// Looks up a TLS 1.2 cipher suite by name. As in Go, ChaCha20 suites may omit the `_SHA256`
+/// suffix.
 fn suite(name: &str) -> Option<SupportedCipherSuite> {
     let hash = if name.ends_with("_POLY1305") {
         "_SHA256"

@@ -1,4 +1,4 @@
-//! Reads the first document of a YAML file by the rules of Go's library, in bounded time.
+//! Parses the first document of a YAML file in bounded time, compatibly with Go's YAML library.
 
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
@@ -8,16 +8,18 @@ use yaml_rust2::parser::{Event, Parser};
 use yaml_rust2::scanner::{ScanError, Scanner, TScalarStyle};
 
 const DEPTH_MAX: usize = 64;
-/// The bytes and values that aliases may add to a document.
+/// The maximum total size (bytes plus nodes) that alias expansion may add to a YAML document.
 const EXPANSION_MAX: usize = 1 << 20;
-/// Each repair reads the text again. All of them together read at most so many bytes.
+/// The maximum total number of bytes scanned while fixing whitespace. Each fix rescans the whole
+/// text.
 const REPAIR_BYTES_MAX: usize = 4 << 20;
 
-/// A repeated key keeps its last value. The keys are in the order in which etcd applies them.
+/// A YAML mapping, sorted in the order in which etcd applies the keys. A duplicate key keeps its
+/// last value.
 pub type Section = BTreeMap<String, Rc<Node>>;
 
 pub enum Node {
-    /// A null is an empty text.
+    /// A YAML scalar. Null is represented as the empty string.
     Text(String),
     List(Vec<Rc<Node>>),
     Section(Section),
@@ -33,7 +35,7 @@ impl Node {
     }
 }
 
-/// A node, with the size and the depth that it has once its aliases are expanded.
+/// A YAML node, with its size and depth after alias expansion.
 #[derive(Clone)]
 struct Measured {
     node: Rc<Node>,
@@ -48,7 +50,7 @@ struct Reader<'a> {
     line: usize,
 }
 
-/// The document, and whether another one follows.
+/// Parses the first YAML document, and also returns whether another one follows.
 pub fn first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
     let text = decode(bytes).ok_or("it is neither in UTF-8 nor in UTF-16")?;
     let text = with_strict_spaces(text.replace("\r\n", "\n").replace('\r', "\n"));
@@ -73,7 +75,8 @@ fn decode(bytes: &[u8]) -> Option<String> {
     String::from_utf16(&units.collect::<Option<Vec<_>>>()?).ok()
 }
 
-/// Go's library needs fewer spaces than YAML does. This adds them, and keeps values and lines.
+/// Inserts whitespace that the YAML standard requires but Go's parser does not, preserving values
+/// and line numbers.
 fn with_strict_spaces(mut text: String) -> String {
     let mut read = 0;
     while read < REPAIR_BYTES_MAX {
@@ -88,7 +91,7 @@ fn with_strict_spaces(mut text: String) -> String {
     text
 }
 
-/// `None`: spaces do not help.
+/// Tries to fix a YAML scan error by inserting spaces. Returns `None` if spaces cannot fix it.
 fn repair(text: &str, error: &ScanError) -> Option<String> {
     let lines = text.split_inclusive('\n').take(error.marker().line() - 1);
     let line: usize = lines.map(str::len).sum();
@@ -110,7 +113,7 @@ fn repair(text: &str, error: &ScanError) -> Option<String> {
     Some(format!("{before}{rest}"))
 }
 
-/// `text` begins with the opening quote.
+/// Returns the index of the closing quote of the quoted string at the start of `text`.
 fn closing_quote(text: &str) -> Option<usize> {
     let (bytes, mut at) = (text.as_bytes(), 1);
     loop {
@@ -122,7 +125,8 @@ fn closing_quote(text: &str) -> Option<usize> {
     }
 }
 
-/// The text of a value without quotes.
+/// Normalizes an unquoted YAML scalar: null becomes empty, and integers and booleans take their
+/// canonical form.
 fn plain(text: String) -> String {
     match Yaml::from_str(&text) {
         _ if ["", "~", "null", "Null", "NULL"].contains(&&*text) => String::new(),
@@ -143,7 +147,7 @@ impl Reader<'_> {
         format!("line {}: {cause}", self.line)
     }
 
-    /// It is empty at the end of the file.
+    /// Parses the next YAML document. Returns an empty node at the end of the file.
     fn document(&mut self) -> Result<Rc<Node>, String> {
         let value = loop {
             match self.event()? {
@@ -153,13 +157,13 @@ impl Reader<'_> {
             }
         };
         if value.is_some() {
-            // This finds text that belongs to no value.
+            // Read one more event to detect trailing garbage.
             self.event()?;
         }
         Ok(value.map_or_else(|| Node::Text(String::new()).into(), |value| value.node))
     }
 
-    /// `None` at the end of a list or a section.
+    /// Parses the next YAML value. Returns `None` at the end of a sequence or mapping.
     fn value(&mut self, level: usize) -> Result<Option<Measured>, String> {
         if level > DEPTH_MAX {
             return Err(self.fault("the values are nested too deeply"));
@@ -208,7 +212,8 @@ impl Reader<'_> {
     }
 }
 
-/// `children` are keys and values in turn. As in Go, `<<` also replaces the keys above it.
+/// Builds a mapping from alternating keys and values. As in Go, the merge key `<<` also overrides
+/// keys that precede it.
 fn section(children: &[Rc<Node>]) -> Result<Section, &'static str> {
     let mut section = Section::new();
     for pair in children.chunks_exact(2) {

@@ -1,8 +1,12 @@
-//! The file of `etcdctl snapshot save` and of `import`.
+//! The backup file produced by `etcdctl snapshot save` and `quorate-etcd import`.
 //!
-//! It has the format of etcd: a bbolt database, and then its SHA-256. A cluster of version 1 writes
-//! the format of release 0.3.0 instead: a line of text, the saved store, zeros up to a multiple of
-//! 512, and the SHA-256 of all that. etcdctl demands this length.
+//! The file uses etcd's format: a bbolt database followed by its SHA-256. It is written in two
+//! passes: the first only computes the layout, so that the second can stream. Files being read are
+//! untrusted.
+//!
+//! A cluster at state version 1 writes the format of release 0.3.0 instead: a title line, the
+//! serialized store, zero padding to a multiple of 512 bytes (which etcdctl requires), and the
+//! SHA-256 of all that.
 
 mod buckets;
 mod from_buckets;
@@ -28,15 +32,15 @@ const TITLE: &[u8; 22] = b"quorate-etcd backup 1\n";
 const BLOCK_BYTES: u64 = 512;
 const HASH_BYTES: u64 = SHA256_OUTPUT_LEN as u64;
 
-/// What a file holds.
+/// The decoded contents of a backup file.
 #[derive(Debug)]
 pub struct Backup {
     pub store: Store,
-    /// The version of the cluster that begins with it.
+    /// The state version of a cluster that is restored from this backup.
     pub version: u16,
 }
 
-/// Counts the bytes that pass, and hashes them if it has a `hash`.
+/// A writer that counts, and optionally hashes, the bytes written through it.
 struct Counted<W> {
     out: W,
     hash: Option<Context>,
@@ -70,16 +74,17 @@ impl<W: Write> Write for Counted<W> {
     }
 }
 
-/// A file whose length is known before its first byte is written.
+/// A prepared backup, whose file size is known before it is written.
 pub struct Plan<'a> {
     store: &'a Store,
-    /// Version 1 has none.
+    /// The bbolt page layout, or `None` for the version 1 format.
     layout: Option<Layout<'a>>,
     pub bytes: u64,
 }
 
 impl<'a> Plan<'a> {
-    /// Visits the whole store. The plan takes [`sort_bytes`] of memory.
+    /// Computes the layout and size of a backup by scanning the whole store. The plan uses
+    /// [`sort_bytes`] bytes of memory.
     pub fn of(store: &'a Store, version: u16) -> io::Result<Self> {
         let layout = (version > 1).then(|| Layout::of(store)).transpose()?;
         let bytes = match &layout {
@@ -106,7 +111,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// Returns the length.
+/// Writes a backup in the version 1 format, without the trailing hash, and returns its length.
 fn write_version_1(store: &Store, file: &mut Counted<impl Write>) -> io::Result<u64> {
     file.write_all(TITLE)?;
     save(store, 1, file)?;
@@ -114,12 +119,13 @@ fn write_version_1(store: &Store, file: &mut Counted<impl Write>) -> io::Result<
     Ok(file.bytes)
 }
 
-/// Writes the file in etcd's format.
+/// Writes a backup of `store` in etcd's format.
 pub fn write(store: &Store, out: impl Write) -> io::Result<()> {
     Plan::of(store, Machine::VERSION)?.write(out)
 }
 
-/// Reads a file in either format. Only one in etcd's format can do without its hash.
+/// Reads a backup in etcd's format or the version 1 format. Hash verification can be disabled only
+/// for etcd's format.
 pub fn read(mut file: impl Read + Seek, checks_hash: bool) -> io::Result<Backup> {
     let mut title = Vec::new();
     file.by_ref()
@@ -131,7 +137,7 @@ pub fn read(mut file: impl Read + Seek, checks_hash: bool) -> io::Result<Backup>
         let store = load(&mut BufReader::new(file))?;
         return Ok(Backup { store, version: 1 });
     }
-    // The pages come first, because a fault in them has a place.
+    // Parse before checking the hash, because a parse error says where the damage is.
     let store = Database::open(&mut file)?.store()?;
     if checks_hash {
         check_hash(&mut file)?;
@@ -142,13 +148,14 @@ pub fn read(mut file: impl Read + Seek, checks_hash: bool) -> io::Result<Backup>
     })
 }
 
-/// Reads only the users and roles of a file in etcd's format.
+/// Reads only the users and roles from a backup in etcd's format.
 pub fn read_auth(mut file: impl Read + Seek) -> io::Result<Auth> {
     check_hash(&mut file)?;
     Database::open(file)?.auth()
 }
 
-/// The index of the last entry of etcd's log that its database has applied.
+/// Reads the consistent index of an etcd database, which is the index of the last Raft entry
+/// applied to it.
 pub fn read_consistent_index(file: impl Read + Seek) -> io::Result<Option<u64>> {
     Ok(Database::open(file)?.meta()?.consistent_index)
 }
@@ -175,7 +182,7 @@ fn check_hash(file: &mut (impl Read + Seek)) -> io::Result<()> {
     Ok(())
 }
 
-/// Lets the engine save a store as release 0.3.0 does.
+/// A state machine adapter that lets the engine save a store in the format of release 0.3.0.
 struct Version1(Store);
 
 impl StateMachine for Version1 {
@@ -197,7 +204,8 @@ impl StateMachine for Version1 {
 }
 
 impl Backup {
-    /// Writes the file with which the engine begins a log. Equal stores give equal bytes.
+    /// Writes the backup in the format from which the engine initializes a log. Equal stores
+    /// produce identical bytes.
     pub fn write_for_engine(&self, path: &Path) -> io::Result<()> {
         if self.version == 1 {
             return quorate_engine::write_backup(&Version1(self.store.clone()), path);

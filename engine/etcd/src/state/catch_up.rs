@@ -1,7 +1,8 @@
-//! How a watch that is behind finds its events in the history.
+//! Reads past events from the history for a lagging watch.
 //!
-//! It first looks for the changes of its own keys, so that thousands of quiet watches resume at the
-//! cost of their events. If these are a large part of the history, it reads that in order.
+//! The watch first searches the key tree for changes in its own range, so that thousands of quiet
+//! watches can resume at a cost proportional to their events. If those events are a large part of
+//! the history, it scans the history sequentially instead.
 
 use super::entry::Entry;
 use super::history::Change;
@@ -10,16 +11,19 @@ use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, filter};
 use std::sync::Arc;
 
-/// A thread that serves connections takes no more steps at a time.
+/// The maximum number of keys or changes to visit at a time on a thread that serves connections.
 pub const QUICK_STEPS: usize = 4096;
-/// A search by keys takes no more steps, and so finds no more changes.
+/// The work limit for searching a watch's past events by key, which also bounds the number of
+/// events found.
 const SEARCH_STEPS_MAX: usize = 1 << 17;
-/// A step of that search costs as much as reading this many changes in order.
+/// The number of history entries that can be scanned sequentially for the cost of one step of a
+/// search by key.
 const CHANGES_PER_STEP: usize = 8;
-/// Reading in order ends with the revision in which the events pass these bytes.
+/// The size of collected events at which a sequential history scan stops, after finishing the
+/// current revision.
 const SPAN_BYTES: i64 = 512 << 10;
 
-/// The request of a client, with the id that it got.
+/// A watch, represented by the client's create request with the assigned watch ID filled in.
 pub struct Watch(pub WatchCreate);
 
 impl Watch {
@@ -45,7 +49,7 @@ impl Watch {
         }
     }
 
-    /// Its events among `changes`.
+    /// Returns the events among `changes` that match this watch.
     pub fn select<'a>(
         &self,
         changes: impl IntoIterator<Item = &'a Change>,
@@ -56,12 +60,13 @@ impl Watch {
     }
 }
 
-/// Where a watch stands in the history.
+/// The position of a lagging watch in the history.
 #[derive(Clone, Copy)]
 pub struct Behind {
-    /// The next revision that it needs.
+    /// The next revision that the watch needs to read.
     pub next: i64,
-    /// A search by its keys has found too much.
+    /// Whether searching by key proved too expensive for this watch, so that it scans the history
+    /// sequentially.
     is_busy: bool,
 }
 
@@ -74,14 +79,15 @@ impl Behind {
     }
 }
 
-/// The next part of the history for one watch. Reading it needs no lock.
+/// A pending history read for one lagging watch. It owns a snapshot of the keys, so it runs without
+/// the state lock.
 pub struct Span {
     pub watch: Arc<Watch>,
     keys: Keys,
     behind: Behind,
 }
 
-/// The events of a span, and where the watch stands after them.
+/// The events read from the history for a watch, and the watch's position after them.
 pub type Read = (Vec<Change>, Behind);
 
 impl Span {
@@ -98,7 +104,8 @@ impl Span {
         (left.end - left.start) as usize
     }
 
-    /// `None`: it needs more than `steps`.
+    /// Reads the watch's next batch of events. Returns `None` if that would exceed the work limit
+    /// `steps`.
     pub fn read(&self, steps: &mut Steps) -> Option<Read> {
         let Behind { next, mut is_busy } = self.behind;
         if !is_busy && next > self.keys.compacted {
@@ -120,7 +127,8 @@ impl Span {
         Some((events, Behind { next, is_busy }))
     }
 
-    /// Reads whole revisions. Also returns the one after them.
+    /// Scans a batch of whole revisions sequentially. Returns the matching events and the next
+    /// revision to read, or `None` if `steps` runs out.
     fn read_in_order(&self, steps: &mut Steps) -> Option<(Vec<Change>, i64)> {
         let (mut events, mut bytes, mut last) = (Vec::new(), 0, 0);
         let positions = self.keys.positions_from(self.behind.next);

@@ -1,23 +1,25 @@
-//! One version of a key, in one allocation.
+//! One version of a key, packed into a single allocation.
 
 use crate::api::messages::KeyValue;
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The quota counts this for a version or a lease, beside key and value. It decides the outcome of
-/// commands.
+/// The fixed overhead charged against the storage quota for each key version and lease. It affects
+/// the outcome of commands, so it must be the same on all members.
 pub const ITEM_BYTES: i64 = 256;
 
-// The layout: these numbers, the key, the value, and the lease if there is one.
+// Layout of an entry: fixed fields at these offsets, then the key, the value and an optional lease
+// ID.
 const MOD_REVISION: usize = 0;
 const CREATE_REVISION: usize = 8;
 const VERSION: usize = 16;
 const NUMBER: usize = 24;
-/// Its lowest bit says whether there is a lease.
+/// The offset of the field that holds the key length shifted left by one. Its lowest bit is set if
+/// the entry has a lease.
 const KEY_LENGTH: usize = 28;
 const KEY: usize = 32;
 
-/// The fields of a version. A tombstone has only `key` and `mod_revision`.
+/// The borrowed fields of a key version. A tombstone sets only `key` and `mod_revision`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Fields<'a> {
     pub key: &'a [u8],
@@ -41,12 +43,13 @@ impl<'a> From<&'a KeyValue> for Fields<'a> {
     }
 }
 
-/// A key at one revision. A clone shares the memory.
+/// An immutable version of a key, with its value and metadata. Clones share the allocation.
 #[derive(Clone)]
 pub struct Entry(Arc<[u8]>);
 
 impl Entry {
-    /// `number` is the lower half of its position in the history.
+    /// Packs `fields` into a new entry. `number` is the low 32 bits of the entry's position in the
+    /// history.
     pub fn new(fields: Fields<'_>, number: u32) -> Self {
         let has_lease = fields.lease != 0;
         let key_length = u32::try_from(fields.key.len() << 1).expect("a key is below 2 GiB");
@@ -115,7 +118,7 @@ impl Entry {
         self.version() != 0
     }
 
-    /// Whether both are the same write.
+    /// Returns whether both entries point to the same allocation.
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
@@ -124,7 +127,8 @@ impl Entry {
         (self.value_end() - KEY) as i64 + ITEM_BYTES
     }
 
-    /// Compact keeps the last tombstones, so they could keep a store full for ever.
+    /// Returns the size charged against the storage quota. Tombstones are free, because compaction
+    /// retains the most recent ones, which could otherwise keep a store full forever.
     pub fn counted_bytes(&self) -> i64 {
         self.bytes() * i64::from(self.is_live())
     }
@@ -140,7 +144,7 @@ impl Entry {
         }
     }
 
-    /// Its key and value share the memory of this entry.
+    /// Converts the entry to a `KeyValue` message without copying the key or value.
     pub fn kv(&self) -> KeyValue {
         let bytes = Bytes::from_owner(Arc::clone(&self.0));
         KeyValue {
@@ -176,7 +180,7 @@ impl Fields<'_> {
         ]
     }
 
-    /// The length of [`Self::encode`].
+    /// Returns the number of bytes that [`Self::encode`] writes.
     pub fn encoded_len(&self) -> usize {
         let number = |value: u64| match value {
             0 => 0,
@@ -187,7 +191,7 @@ impl Fields<'_> {
         bytes.iter().chain(&numbers).sum()
     }
 
-    /// Writes the protobuf of a [`KeyValue`], without making one.
+    /// Encodes the fields as a protobuf [`KeyValue`], without constructing that message.
     pub fn encode(&self, out: &mut Vec<u8>) {
         const BYTES: u8 = 2;
         let mut field = |tag: u8, wire_type: u8, value: i64, bytes: &[u8]| {

@@ -15,7 +15,8 @@ pub struct Found {
     pub more: bool,
 }
 
-/// Whether its order is not that of the store.
+/// Returns whether the Range request needs sorting, because it asks for something other than
+/// ascending key order.
 pub fn is_sorted(range: &RangeRequest) -> bool {
     range.sort_target != sort::KEY || range.sort_order == order::DESCEND
 }
@@ -27,7 +28,7 @@ pub fn limit_of(range: &RangeRequest) -> usize {
         .unwrap_or(usize::MAX)
 }
 
-/// [`find`] collects no more entries.
+/// Returns an upper bound on the number of entries that [`find`] collects for `range`.
 pub fn entries_max(keys: &Keys, range: &RangeRequest) -> usize {
     let interval = Interval(&range.key, &range.range_end);
     let now = (keys.count(interval, keys.revision, &mut Steps(usize::MAX))).expect("no limit");

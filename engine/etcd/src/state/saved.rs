@@ -1,9 +1,9 @@
-//! The bytes of a store, in snapshots and backups.
+//! The serialization format of a store, used in snapshots and backups.
 //!
-//! A head comes first, then the leases, then the versions. Each is protobuf behind a length of four
-//! bytes, big-endian. An empty message ends each list.
+//! A header comes first, then the leases, then the key versions. Each is a protobuf message with a
+//! four-byte big-endian length prefix. An empty message terminates each list.
 //!
-//! Version 2 has more fields in the head, and then the lists of users and of roles at the end.
+//! Version 2 adds header fields, and appends the lists of users and roles.
 
 use super::auth::Auth;
 use super::entry::Entry;
@@ -18,7 +18,7 @@ use std::io::{self, Read, Write};
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 messages! {
-    /// `auth_revision` is 0 in version 1.
+    /// The header of a serialized store. `auth_revision` is 0 in format version 1.
     Head {
         1 revision: int64, 2 compacted: int64, 3 history_from: int64, 4 cluster: one(Cluster),
         5 auth_revision: uint64, 6 has_auth: bool, 7 roster: one(Roster)
@@ -61,7 +61,8 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
         out.write_all(&message)?;
         bytes += entry.counted_bytes();
     }
-    // Not equal: Compact keeps a version that its own revision has replaced, and does not count it.
+    // The sizes can differ: a version that was written and replaced within the compaction revision
+    // is retained but not counted.
     assert!(keys.bytes <= bytes, "the quota counts only saved versions");
     if version >= 2 {
         write(&Empty {}, out)?;

@@ -1,5 +1,6 @@
-//! The simple tokens that one member knows. They pass through the log, as hashes, but no snapshot
-//! has them. Each member counts the time since its own last use of a token.
+//! The simple (non-JWT) auth tokens known to one member. Their hashes are replicated through the
+//! log, but are not stored in snapshots. Each member expires a token based on its last use on that
+//! member.
 
 use super::rights::Caller;
 use crate::api::schema::messages;
@@ -8,11 +9,13 @@ use bytes::Bytes;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// Above this number, each new token ends another one. Its client logs in again.
+/// The maximum number of stored auth tokens. Beyond it, each new token evicts an arbitrary one,
+/// whose client must log in again.
 const TOKENS_MAX: usize = 1 << 20;
 
 messages! {
-    /// The proposer has checked the password that the user had at `caller.login_revision`.
+    /// A command that registers a new auth token. The proposer has verified the password that the
+    /// user had at `caller.login_revision`.
     Login { 1 caller: one(Caller), 2 token_hash: bytes }
 }
 
@@ -22,9 +25,10 @@ pub fn hash_of(secret: &str) -> Bytes {
 
 #[derive(Default)]
 pub struct Sessions {
-    /// Each with the time of its last use.
+    /// The owner and last use time of each token, keyed by the token's hash.
     by_hash: HashMap<Bytes, (Caller, Instant)>,
-    /// `None` until the member has caught up: the logins that a start replays may be of any age.
+    /// The idle timeout of tokens. It is `None`, and logins are ignored, until the member has
+    /// caught up, because logins replayed at startup can be of any age.
     ttl: Option<Duration>,
 }
 
@@ -43,7 +47,7 @@ impl Sessions {
         (self.by_hash).insert(login.token_hash.clone(), (caller, Instant::now()));
     }
 
-    /// The owner of a token. This counts as a use.
+    /// Returns the owner of an unexpired token, and resets the token's idle timer.
     pub fn caller(&mut self, hash: &[u8]) -> Option<Caller> {
         let ((caller, used), now) = (self.by_hash.get_mut(hash)?, Instant::now());
         if now - *used >= self.ttl? {

@@ -1,4 +1,4 @@
-//! Keys and changes as items of a response.
+//! Encodes key versions and watch events as list items of a response.
 
 use super::entry::{Entry, Fields};
 use super::history::Change;
@@ -8,7 +8,7 @@ use crate::api::reply::{Field, Reply, Show, WHOLE_BYTES, begin_field, field_len}
 use bytes::Bytes;
 use std::mem::take;
 
-/// The fields of a key that a response has.
+/// Selects which fields of a key-value pair are included in a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Shown {
     #[default]
@@ -55,7 +55,7 @@ impl Show<Entry> for Shown {
     }
 }
 
-/// Shows only the key, as an item of a list of bytes.
+/// Encodes only an entry's key, as an item of a repeated `bytes` field.
 pub struct AsKey;
 
 impl Show<Entry> for AsKey {
@@ -72,7 +72,7 @@ impl Show<Entry> for AsKey {
     }
 }
 
-/// Shows a change as an [`Event`].
+/// Encodes a change as a watch [`Event`].
 pub struct AsEvent;
 
 fn head(change: &Change) -> Event {

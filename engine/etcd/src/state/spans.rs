@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// The first key behind an interval.
+/// The exclusive upper bound of a key range.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
     Before(Bytes),
@@ -13,7 +13,7 @@ pub enum End {
 pub struct Spans(Vec<(Bytes, End)>);
 
 impl Spans {
-    /// The union of intervals, each given as `key` and `range_end`.
+    /// Builds the union of key ranges, each given as `key` and `range_end`.
     pub fn of<'a>(intervals: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Self {
         let with_end = intervals.map(|(key, end)| {
             let end = match end[..] {
@@ -42,7 +42,7 @@ impl Spans {
         Self(all)
     }
 
-    /// The end of the interval that has `key`.
+    /// Returns the end of the range that contains `key`, or `None` if no range does.
     pub fn end_from(&self, key: &[u8]) -> Option<&End> {
         let after = self.0.partition_point(|(first, _)| **first <= *key);
         let (_, end) = self.0[..after].last()?;

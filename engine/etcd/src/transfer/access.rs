@@ -1,4 +1,4 @@
-//! The flags with which a command reaches a server.
+//! The TLS and login flags that subcommands use to connect to a server.
 
 use super::client::Client;
 use crate::api::error::Error;
@@ -21,7 +21,7 @@ pub struct Access {
     user: Option<String>,
 }
 
-/// One word for a shell.
+/// Quotes `text` as a single shell argument, if necessary.
 fn quoted(text: &str) -> String {
     let is_plain = |one: char| one.is_ascii_alphanumeric() || "/.:_-".contains(one);
     match text.chars().all(is_plain) {
@@ -36,7 +36,8 @@ impl Access {
         user.filter(|user| !user.is_empty())
     }
 
-    /// It logs in if there is a user, and the server has authentication.
+    /// Connects to `url`, and logs in if a user is configured and the server has authentication
+    /// enabled.
     pub async fn connect(&self, url: &str) -> Result<Client, String> {
         let [cert, key, authority] =
             [&self.cert, &self.key, &self.cacert].map(|path| path.clone().unwrap_or_default());
@@ -57,7 +58,8 @@ impl Access {
         Ok(client)
     }
 
-    /// The start of a command that reaches `url` in the same way. It asks for the password.
+    /// Returns an `etcdctl` command prefix that connects to `url` with the same credentials. The
+    /// password is omitted, so that etcdctl prompts for it.
     pub fn etcdctl(&self, url: &str) -> String {
         let name = self.user.as_ref().and_then(|user| user.split(':').next());
         let flags = [
@@ -73,7 +75,7 @@ impl Access {
     }
 }
 
-/// The text of an error of the server, with advice if a login would help.
+/// Formats a server error, adding a hint about `--user` if logging in would help.
 pub fn explained(error: &Error) -> String {
     match [Error::NO_LOGIN, Error::DENIED].contains(error) {
         true => format!("{error}. Name a user with the role root in --user"),

@@ -1,4 +1,8 @@
-//! Copies a running store into memory: its keys at one revision, the later changes, its leases.
+//! Copies a running cluster's store into memory through etcd's API.
+//!
+//! The keys are read page by page at one fixed revision. A watch then applies later changes until
+//! the stop condition is met, and the leases are read last. If the source compacts a revision that
+//! is still needed, the copy starts over.
 
 use super::client::{Client, Stream};
 use super::freeze::Freeze;
@@ -17,24 +21,25 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
-/// As key and as end, it names all keys.
+/// The value that selects all keys when used as both `key` and `range_end`.
 pub const ALL: Bytes = Bytes::from_static(&[0]);
 const PAGE_BYTES: i64 = 16 << 20;
-/// The writers count as stopped after this time without a change.
+/// How long the source must be unchanged before its writers are considered stopped.
 const QUIET: Duration = Duration::from_secs(3);
-/// The source is frozen after a round of catching up that is so short, or after so many rounds.
+/// The catch-up duration below which the copy is close enough to freeze the source. After
+/// `ROUNDS_MAX` rounds, the source is frozen regardless.
 const SHORT_ROUND: Duration = Duration::from_millis(200);
 const ROUNDS_MAX: usize = 10;
 const LEASES_AT_ONCE: usize = 64;
 
-/// When a copy is complete.
+/// The condition under which copying a running cluster stops.
 #[derive(Clone, Copy)]
 pub enum End<'a> {
-    /// It has the revision of its start.
+    /// Copy only the revision that was current at the start.
     AtOnce,
-    /// The writers have stopped.
+    /// Follow changes until the source has had no writes for a few seconds.
     Quiet,
-    /// It has caught up, frozen the source, and taken the last changes.
+    /// Catch up, block writes on the source, and then copy the remaining changes.
     Frozen(&'a Freeze),
 }
 
@@ -50,7 +55,7 @@ pub async fn copy(source: &Client, end: End<'_>) -> Result<Store> {
     copy_once(source, end).await
 }
 
-/// The header of a linearizable read.
+/// Performs a linearizable read and returns its response header.
 pub async fn header(source: &Client) -> Result<Header> {
     let request = RangeRequest {
         key: ALL,
@@ -77,7 +82,7 @@ async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
             }
             End::Frozen(freeze) => {
                 let mut changes = Changes::after(source, &keys).await?;
-                // The writers wait for the last round only, so it should be short.
+                // Writers are blocked only during the last round, so it should be short.
                 for _ in 0..ROUNDS_MAX {
                     let start = Instant::now();
                     changes.catch_up(source, &mut keys).await?;
@@ -131,7 +136,7 @@ async fn read_keys(source: &Client) -> Result<Keys> {
     }
 }
 
-/// A watch of all keys.
+/// A watch stream on all keys of the source cluster.
 struct Changes(Stream);
 
 impl Changes {
@@ -152,7 +157,7 @@ impl Changes {
         Ok(Self(stream))
     }
 
-    /// Waits for the next revisions, and writes them to `keys`.
+    /// Waits for the next batch of watch events and applies it to `keys`.
     async fn take(&mut self, keys: &mut Keys) -> Result<()> {
         loop {
             let response: WatchResponse = self.0.next().await?.ok_or(Error::STOPPED)?;
@@ -161,7 +166,7 @@ impl Changes {
             if response.events.is_empty() {
                 continue;
             }
-            // The event of a delete has the fields of a tombstone.
+            // A delete event has the same fields as a tombstone.
             let versions = response.events.iter().flat_map(|event| &event.kv);
             versions.for_each(|kv| keys.adopt(kv));
             keys.compact(keys.revision);
@@ -170,7 +175,8 @@ impl Changes {
         }
     }
 
-    /// Takes the changes up to the present revision. Each revision has at least one.
+    /// Applies watch events until `keys` reaches the source's current revision. This terminates
+    /// because every revision has at least one event.
     async fn catch_up(&mut self, source: &Client, keys: &mut Keys) -> Result<()> {
         let revision = header(source).await?.revision;
         while keys.revision < revision {
@@ -199,7 +205,7 @@ async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
     let mut responses = stream::iter(&all).map(ask).buffered(LEASES_AT_ONCE);
     for (done, &id) in (1..).zip(&all) {
         let lease = responses.next().await.expect("each id has a response")?;
-        // A lease that has just ended must still take its keys with it.
+        // Keep a lease that has just expired if keys use it, so that they still get deleted.
         if lease.granted_ttl > 0 || used.contains(&id) {
             store.grant(id, lease.granted_ttl.max(TTL_MIN))?;
         }

@@ -10,13 +10,14 @@ use crate::state::entry::Entry;
 use crate::state::store::Store;
 use std::collections::BTreeSet;
 
-/// Within etcd's default limits for a Txn.
+/// The maximum number of puts per exported Txn, which is within etcd's default limit.
 const TXN_OPS: usize = 128;
 const TXN_BYTES: i64 = 1 << 20;
 
 type Outcome = std::result::Result<(), Box<dyn std::error::Error>>;
 
-/// `needed` is the revision of the source.
+/// Checks that the export target is empty and, unless `allows_lower` is set, that its revision is
+/// above the source's revision `needed`.
 pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> Outcome {
     let all = RangeRequest {
         key: ALL,
@@ -49,8 +50,10 @@ pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outco
     })?)
 }
 
-/// Locks rest on the order in which their keys were created, and they have leases. So keys with a
-/// lease keep that order, and two leases never share a revision.
+/// Writes all keys and leases to the target.
+///
+/// Locks depend on the creation order of leased keys. That order is therefore preserved, and keys
+/// with different leases never share a revision.
 async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()> {
     let mut entries: Vec<&Entry> = store.keys.all().collect();
     entries.sort_by_key(|entry| (entry.lease() != 0, entry.create_revision()));

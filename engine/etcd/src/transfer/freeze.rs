@@ -1,4 +1,5 @@
-//! Stops all writes of a cluster with the alarm CORRUPT. Reads, watches and backups go on.
+//! Blocks all writes to a cluster by raising the CORRUPT alarm. Reads, watches and backups keep
+//! working.
 
 use super::access::{Access, explained};
 use super::client::Client;
@@ -19,14 +20,16 @@ const THAW_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct Freeze {
     url: String,
     access: Access,
-    /// No member has it, so the alarm differs from all others.
+    /// A random member ID for the alarm, which distinguishes it from the alarms of real members.
     member_id: u64,
-    /// Whether the alarm may be active. It is locked while the request is under way.
+    /// Whether the alarm may be active. The lock is held while the request to raise it is in
+    /// flight.
     is_raised: Arc<Mutex<bool>>,
 }
 
 impl Freeze {
-    /// Prints how to undo it, because a kill would leave the alarm active.
+    /// Prepares to freeze a cluster, and prints the command that undoes it, because killing this
+    /// process would leave the alarm active.
     pub fn announce(url: &str, access: &Access) -> Self {
         let freeze = Self {
             url: url.to_owned(),
@@ -53,7 +56,7 @@ impl Freeze {
     pub async fn raise(&self, client: &Client) -> Result<()> {
         let mut is_raised = Arc::clone(&self.is_raised).lock_owned().await;
         let (client, request) = (client.clone(), self.request(action::ACTIVATE));
-        // A signal must not cancel the call, or the thaw could overtake it.
+        // A signal must not cancel the call, or the request to disarm could overtake it.
         let call = tokio::spawn(async move {
             let before = std::mem::replace(&mut *is_raised, true);
             let result = client.call::<AlarmResponse>("Maintenance/Alarm", &request);
@@ -70,7 +73,7 @@ impl Freeze {
         Ok(())
     }
 
-    /// Fails if somebody has disarmed the alarm.
+    /// Checks that the alarm that blocks writes is still active.
     pub async fn check(&self, client: &Client) -> Result<()> {
         let request = self.request(action::GET);
         let AlarmResponse { alarms, .. } = client.call("Maintenance/Alarm", &request).await?;
@@ -78,7 +81,8 @@ impl Freeze {
         Error::new(FAILED_PRECONDITION, "a client has disarmed the alarm").unless(is_active)
     }
 
-    /// Runs `work`, which raises the alarm. After a failure or a signal, it ends only that alarm.
+    /// Runs `work`, which raises the CORRUPT alarm. On failure or a signal, disarms that alarm and
+    /// leaves any others in place.
     pub async fn undone_on_failure(
         &self,
         work: impl Future<Output = std::result::Result<(), String>>,
@@ -109,7 +113,8 @@ impl Freeze {
         })
     }
 
-    /// It connects anew, because a broken connection may be the cause of the failure.
+    /// Disarms the alarm, with retries. Uses a new connection, because a broken one may have caused
+    /// the failure.
     async fn thaw(&self) -> std::result::Result<(), String> {
         let once = async || {
             let client = self.access.connect(&self.url).await?;
@@ -127,7 +132,7 @@ impl Freeze {
     }
 }
 
-/// The server has certainly not applied the call.
+/// Returns whether `error` guarantees that the server did not apply the request.
 fn is_refusal(error: &Error) -> bool {
     [
         INVALID_ARGUMENT,

@@ -1,4 +1,4 @@
-//! A line on standard error, at most once a second.
+//! Prints progress messages to stderr, at most once per second.
 
 use std::fmt::Arguments;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Prepares a data directory from a file, and describes a store to the operator.
+//! The `restore` subcommand, which prepares a data directory from a backup, and the store summaries
+//! that subcommands print.
 
 use crate::start::directory::{self, BACKUP, RESTORING, sync_dir};
 use crate::state::backup;
@@ -19,7 +20,8 @@ pub fn describe(store: &Store) -> String {
     )
 }
 
-/// Ends a sentence, and adds one about the users. It is empty without users and roles.
+/// Returns a summary of the users and roles, prefixed with `. ` for appending to a message. Returns
+/// an empty string if there are none.
 pub fn describe_auth(store: &Store) -> String {
     let switch = if store.auth.is_enabled { "on" } else { "off" };
     match (store.auth.users().count(), store.auth.roles().count()) {
@@ -30,7 +32,8 @@ pub fn describe_auth(store: &Store) -> String {
     }
 }
 
-/// Our quota counts more for each key than etcd's does.
+/// Prints a warning if the store reaches `quota`. This can happen to data that fitted in etcd,
+/// because Quorate charges more per key.
 pub fn warn_of_quota(store: &Store, quota: i64) {
     let bytes = store.bytes();
     if bytes >= quota {
@@ -59,7 +62,7 @@ pub fn restore(
             dir.display()
         ));
     }
-    // After a kill this folder stays, so no member takes the directory for a new one.
+    // This marker survives a crash, so that no member mistakes the data directory for a new one.
     let scratch = dir.join(RESTORING);
     let unwritable = |error| format!("cannot write to {}: {error}", dir.display());
     directory::create(&scratch)?;

@@ -1,4 +1,5 @@
-//! Copies the users and roles of a running store. Only its backup has the hashes of the passwords.
+//! Copies the users and roles of a running cluster. They are read from a backup, because no other
+//! API exposes the password hashes.
 
 use super::client::Client;
 use crate::api::error::{Error, FAILED_PRECONDITION, INTERNAL, Result, UNIMPLEMENTED};
@@ -8,7 +9,8 @@ use crate::state::backup;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 
-/// Whether the source has a user or a role. etcd 3.4 has no AuthStatus that could tell.
+/// Returns whether the source has any user or role. Lists them instead of calling AuthStatus, which
+/// etcd 3.4 lacks.
 pub async fn has_any(source: &Client) -> Result<bool> {
     for method in ["Auth/UserList", "Auth/RoleList"] {
         // Both responses have the same fields.
@@ -23,7 +25,8 @@ pub async fn has_any(source: &Client) -> Result<bool> {
     Ok(false)
 }
 
-/// `None` if the source has none. `scratch` takes the backup.
+/// Downloads a backup into `scratch` and extracts the users and roles. Returns `None` if the source
+/// has none.
 pub async fn read(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
     if !has_any(source).await? {
         return Ok(None);
@@ -42,7 +45,7 @@ pub async fn read(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
     Ok(Some(auth))
 }
 
-/// Fails unless the source still has what [`read`] has returned.
+/// Checks that the source's users and roles have not changed since [`read`] returned `copied`.
 pub async fn check_unchanged(source: &Client, copied: Option<&Auth>, scratch: &File) -> Result<()> {
     // AuthEnable does not raise the revision.
     let marks = |auth: &Auth| (auth.is_enabled, auth.revision);

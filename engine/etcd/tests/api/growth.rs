@@ -1,4 +1,4 @@
-//! How the cost of the store grows, in steps.
+//! Tests of the store's algorithmic complexity, which count steps instead of measuring time.
 
 use crate::common::random::Random;
 use crate::common::script::message;
@@ -36,7 +36,7 @@ fn measured(keys: &Keys, range: &RangeRequest) -> (Found, usize) {
     (find(keys, range, &mut steps).unwrap(), usize::MAX - steps.0)
 }
 
-/// The steps of each page.
+/// Lists `count` keys in pages of 100, and returns the number of steps that each page took.
 fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
     let mut range: RangeRequest = message("{key: k, end: l, limit: 100}");
     range.revision = revision;
@@ -55,7 +55,7 @@ fn the_pages_of_a_list_cost_what_its_keys_cost() {
         let mut keys = filled(count);
         let (revision, now) = (keys.revision, list(&keys, 0, count));
         assert!(now.iter().all(|steps| *steps < 300), "{now:?}");
-        // Everywhere, keys are deleted and created while the list runs.
+        // Simulate deletions and insertions across the whole range during a paginated list.
         for number in (0..count).step_by(10) {
             keys.delete(format!("k{number:06}").as_bytes(), keys.revision + 1);
             put(&mut keys, &format!("k{number:06}+"));
@@ -107,7 +107,8 @@ fn a_compact_frees_nothing_itself_and_its_sweep_works_in_slices() {
     assert_eq!(left(), 2);
 }
 
-/// The limit of a Txn counts the history that Compact has kept, and nothing that it has given up.
+/// The work limit of a Txn depends on the retained history, and ignores compacted versions that
+/// have not been freed yet.
 #[test]
 fn the_limit_of_a_txn_does_not_depend_on_the_sweep() {
     let mut keys = filled(10_000);

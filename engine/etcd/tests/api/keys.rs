@@ -1,4 +1,4 @@
-//! Put, DeleteRange, Range, Txn and Compact.
+//! Tests of the KV service: Put, DeleteRange, Range, Txn and Compact.
 
 use crate::common::members::Members;
 use crate::common::script::message;
@@ -162,7 +162,7 @@ fn r16_only_the_last_part_of_a_stream_has_the_totals() {
     assert_eq!((whole.kvs.len(), whole.count, whole.more), (590, 600, true));
     assert!(session.download("KV/Range", &request) == Ok(vec![whole]));
     assert!(!parts.is_empty() && parts.iter().all(|part| *part == RangeResponse::default()));
-    // A long Range is carried out later, but sees its own place in the Txn.
+    // A large Range is deferred, but must see only the writes that precede it in the Txn.
     session.run(
         "txn {success: [{put: {key: a}}, {get: {key: a, end: z, limit: 1}}, {put: {key: b}}]}
          => {responses: [{}, {response_range: {count: 601}}, {}]}",

@@ -1,10 +1,11 @@
-//! The behaviour of etcd's API, on real processes. A number in a test's name is that of a rule.
+//! The quick tests of etcd's API, most of which run real `quorate-etcd` processes. A prefix such as
+//! `r30` in a test's name is the number of the API rule that the test checks.
 #![allow(clippy::disallowed_methods)] // tests read clocks
 
 #[path = "../common/mod.rs"]
 mod common;
 
-/// Each script is a test on a new member.
+/// Defines one test per script. Each runs on a new single-member cluster, with optional flags.
 macro_rules! scripts {
     ($($name:ident $(($flags:literal))? $script:literal)*) => {$(
         #[test]

@@ -1,4 +1,4 @@
-//! Watch.
+//! Tests of the Watch service.
 
 use crate::common::members::Members;
 

@@ -1,4 +1,4 @@
-//! HTTP/1.1, JSON, refused calls and malformed requests.
+//! Tests of the JSON gateway over HTTP/1.1, and of oversized and malformed requests.
 
 use crate::common::members::Members;
 use crate::common::{assert_has, block_on};
@@ -138,7 +138,7 @@ fn a_request_in_gzip_has_the_same_limit() {
     }
 }
 
-/// etcd3gw and lua-resty-etcd take each chunk of HTTP as one message.
+/// The clients etcd3gw and lua-resty-etcd parse each HTTP chunk as one complete message.
 #[test]
 fn a_large_revision_is_one_chunk_of_a_json_watch() {
     let members = Members::new(1, "").started();

@@ -1,4 +1,4 @@
-//! A client that writes the frames of HTTP/2 itself, as no library would.
+//! A raw HTTP/2 client, for sending frame sequences that client libraries do not produce.
 
 use prost::Message;
 use std::io::{Read, Write};
@@ -21,12 +21,13 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// A text of HPACK, below 127 bytes.
+/// Encodes a string of fewer than 127 bytes as an HPACK string literal.
 pub fn text(text: &str) -> Vec<u8> {
     [&[text.len() as u8], text.as_bytes()].concat()
 }
 
-/// The headers of a call. `method` is as for `Client::open`, and `authority` is a whole field.
+/// Encodes the header block of a gRPC request. `method` has the form `KV/Put`, with an optional
+/// package, and `authority` is an already encoded HPACK field.
 pub fn headers(method: &str, authority: &[u8]) -> Vec<u8> {
     let (post_and_http, path, content_type) = ([0x83, 0x86], [0x04], [0x0f, 0x10]);
     let package = if method.contains('.') {
@@ -52,7 +53,7 @@ pub fn data(stream: u32, flags: u8, message: &impl Message) -> Vec<u8> {
 }
 
 impl Frames {
-    /// The connection has a wide window, and each stream 64 KiB.
+    /// Opens an HTTP/2 connection with a flow-control window of 1 GiB, and 64 KiB for each stream.
     pub fn connect(port: u16) -> std::io::Result<Self> {
         let mut own = Self(TcpStream::connect(("127.0.0.1", port))?);
         own.0.set_nodelay(true)?;
@@ -71,7 +72,7 @@ impl Frames {
         self.send(&frame(HEADERS, END_HEADERS, stream, &headers(method, &[])));
     }
 
-    /// The kind, the stream and the payload of the next frame.
+    /// Reads the next frame, and returns its type, stream ID and payload.
     pub fn next(&mut self) -> std::io::Result<(u8, u32, Vec<u8>)> {
         let mut head = [0; 9];
         self.0.read_exact(&mut head)?;
@@ -81,7 +82,8 @@ impl Frames {
         Ok((head[3], stream, payload))
     }
 
-    /// The next message of `stream`, whose bytes so far are in `received`.
+    /// Reads the next gRPC message of `stream`, and discards the frames of other streams.
+    /// `received` buffers the stream's remaining bytes between calls.
     pub fn message<M: Message + Default>(&mut self, stream: u32, received: &mut Vec<u8>) -> M {
         loop {
             if let Some([_, length @ ..]) = received.first_chunk::<5>()

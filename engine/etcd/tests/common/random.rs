@@ -1,4 +1,4 @@
-//! Seeded requests on a few keys, with wrong ones among them.
+//! A seeded generator of valid and invalid requests over a small set of keys.
 
 use bytes::Bytes;
 use quorate_etcd::api::messages::*;
@@ -6,7 +6,7 @@ use quorate_etcd::state::store::Command;
 
 pub struct Random {
     pub seed: u64,
-    /// Revisions in requests lie near this one.
+    /// The store's current revision. Generated requests refer to revisions close to it.
     pub revision: i64,
 }
 
@@ -28,7 +28,8 @@ impl Random {
         }
     }
 
-    /// Go's sort is stable for so few keys.
+    /// Returns one of ten keys, or rarely an empty key. With so few keys Go's sort is stable, so
+    /// etcd orders ties predictably.
     fn key(&mut self) -> Bytes {
         let keys: [&[u8]; 10] = [
             b"\0", b"a", b"a/", b"a/b", b"a0", b"b", b"b\xff", b"c", b"d", b"\xff",
@@ -68,7 +69,7 @@ impl Random {
             self.below(61) as i32 / 20,
             self.seldom(2, |own| own.below(5) as i32),
         );
-        // etcd cuts too early if there is a target without an order.
+        // etcd applies the limit before sorting if a request has a sort target but no sort order.
         let limit =
             self.seldom(2, |own| own.below(5) - 1) * i64::from(sort_order != 0 || sort_target == 0);
         RangeRequest {
@@ -103,7 +104,8 @@ impl Random {
         }
     }
 
-    /// In a Txn, etcd misses the overlaps of an open end.
+    /// Returns a random DeleteRange request. Inside a Txn the range is never open-ended, because
+    /// etcd fails to detect overlaps with such a range.
     fn delete(&mut self, is_in_txn: bool) -> DeleteRequest {
         let end = Some(self.seldom(3, Self::key)).filter(|end| !is_in_txn || end != "\0");
         DeleteRequest {

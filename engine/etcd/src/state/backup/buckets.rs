@@ -7,13 +7,13 @@ pub const AUTH: &str = "auth";
 pub const ROLES: &str = "authRoles";
 pub const USERS: &str = "authUsers";
 pub const CLUSTER: &str = "cluster";
-/// Each version of each key, under its [`revision_key`].
+/// The bbolt bucket that stores every version of every key, indexed by [`revision_key`].
 pub const KEY: &str = "key";
 pub const LEASE: &str = "lease";
 pub const MEMBERS: &str = "members";
 pub const REMOVED_MEMBERS: &str = "members_removed";
 pub const META: &str = "meta";
-/// etcd ignores this bucket, but keeps it.
+/// The bbolt bucket for Quorate's own metadata, which etcd ignores but preserves.
 pub const OWN: &str = "quorate";
 
 // The keys of `AUTH`.
@@ -26,26 +26,27 @@ pub const TERM: &[u8] = b"term";
 pub const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 pub const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 
-/// The key of `OWN`.
+/// The key under which Quorate's metadata is stored in the `quorate` bucket.
 pub const FACTS: &[u8] = b"facts";
 
-/// The key of a delete ends with it.
+/// The suffix of a revision key that marks a deletion.
 pub const TOMBSTONE: u8 = b't';
 
 messages! {
     StoredLease { 1 id: int64, 2 ttl: int64 }
-    /// What etcd's buckets have no place for.
+    /// Quorate-specific backup metadata that etcd's buckets cannot hold.
     Facts {
         1 cluster_id: uint64, 2 earlier_terms: uint64, 3 bump: one(int64), 4 history_from: int64
     }
 }
 
-/// `step` counts the writes of one revision.
+/// Encodes the bbolt key of a key version. `step` is etcd's sub-revision: the index of the write
+/// within its revision.
 pub fn revision_key(revision: i64, step: u64) -> Vec<u8> {
     [&revision.to_be_bytes()[..], b"_", &step.to_be_bytes()].concat()
 }
 
-/// The revision of such a key, and whether it marks a delete.
+/// Decodes the bbolt key of a key version into its revision and whether it marks a deletion.
 pub fn revision_of(key: &[u8]) -> Option<(i64, bool)> {
     let (revision, rest) = key.split_first_chunk()?;
     let is_delete = match rest.strip_prefix(b"_")?.get(8..)? {

@@ -12,9 +12,11 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek};
 
-/// Revisions, versions and terms stay below this, so that adding to them cannot overflow.
+/// The exclusive upper bound for imported revisions, versions and terms, so that later additions
+/// cannot overflow.
 const NUMBER_END: i64 = 1 << 61;
-/// A saved store cannot hold much more in one version or user.
+/// The maximum size of one imported database value, chosen so that it still fits into a snapshot
+/// message.
 const VALUE_BYTES_MAX: usize = 60 << 20;
 
 pub struct Database<R> {
@@ -23,10 +25,11 @@ pub struct Database<R> {
 }
 
 pub struct Meta {
-    /// Only a database that etcd or etcdutl has written to has one.
+    /// The index of the last applied Raft entry. Present only if etcd or etcdutl has written to the
+    /// database.
     pub consistent_index: Option<u64>,
     term: u64,
-    /// It includes a Compact that etcd has not finished.
+    /// The compaction revision, including a compaction that etcd has scheduled but not finished.
     compacted: i64,
 }
 
@@ -60,7 +63,8 @@ impl<R: Read + Seek> Database<R> {
         Ok(Self { reader, buckets })
     }
 
-    /// A missing bucket counts as empty. Each bucket can be visited once.
+    /// Calls `visit` for each key and value in the named bucket. A missing bucket counts as empty,
+    /// and each bucket can be visited only once.
     fn each(
         &mut self,
         name: &str,
@@ -91,7 +95,8 @@ impl<R: Read + Seek> Database<R> {
         Ok(meta)
     }
 
-    /// Our own facts are outdated once etcd has used the database.
+    /// Reads Quorate's own metadata from the database. If etcd has used the database since, that
+    /// metadata is outdated and defaults are returned instead.
     fn facts(&mut self, meta: &Meta) -> io::Result<Facts> {
         let mut facts = Facts {
             cluster_id: 0,
@@ -135,7 +140,8 @@ impl<R: Read + Seek> Database<R> {
 
     fn keys(&mut self, compacted: i64, history_from: i64) -> io::Result<Keys> {
         let mut keys = Keys::at(compacted.max(1), -1, history_from);
-        // `Keys` never frees a replaced version from before its history, so it gets only the last.
+        // `Keys` never frees a superseded version from before its history, so pass it only the last
+        // such version of each key.
         let mut early = BTreeMap::<Vec<u8>, Entry>::new();
         let adopt = |keys: &mut Keys, early: &mut BTreeMap<_, Entry>| {
             while let Some((_, entry)) = early.pop_first() {
@@ -198,7 +204,7 @@ impl<R: Read + Seek> Database<R> {
     }
 }
 
-/// The fields of a version that is stored under `revision`.
+/// Validates a key version stored under `revision`, and returns its fields.
 fn checked(kv: &KeyValue, revision: i64, is_delete: bool) -> Result<Fields<'_>, String> {
     let is_sound = is_delete
         || kv.mod_revision == revision

@@ -1,7 +1,6 @@
-//! Walks the trees of a bbolt file, and trusts none of its numbers.
+//! Traverses the B+ trees of an untrusted bbolt file, validating every offset and length.
 //!
-//! It reads no page twice and no byte of a node twice, so the length of the file bounds its time
-//! and its memory.
+//! No page and no byte of a node is visited twice, so the file size bounds both time and memory.
 
 use super::pages::{
     BRANCH, BUCKET, BUCKET_HEAD_BYTES, ELEMENT_BYTES, LEAF, META_BYTES, Meta, NODE_HEAD_BYTES,
@@ -11,23 +10,26 @@ use std::fmt::Display;
 use std::io::{self, Read, Seek, SeekFrom};
 
 const PAGE_SIZES: [u64; 8] = [512, 1024, 2048, 4096, 8192, 16_384, 32_768, 65_536];
-/// Each branch has at least two children, so no real tree comes near this.
+/// The maximum accepted tree depth. No real tree comes close, because each branch has at least two
+/// children.
 const DEPTH_MAX: usize = 40;
-/// bbolt splits a leaf only if it has five elements, however large they are.
+/// The maximum accepted size of a tree node. It is generous because bbolt never splits a leaf with
+/// fewer than five elements, however large.
 const NODE_BYTES_MAX: u64 = 512 << 20;
 
 pub struct Element<'a> {
     pub key: &'a [u8],
     pub value: &'a [u8],
     is_bucket: bool,
-    /// The place of the value in the file.
+    /// The byte offset of the value in the file.
     value_at: u64,
 }
 
-/// Its error says what is wrong with the element. The reader adds the place.
+/// A callback invoked for each leaf element. If it returns an error, the reader adds the file
+/// offset to the message.
 type Visit<'a> = dyn FnMut(Element<'_>) -> Result<(), String> + 'a;
 
-/// The value of an element of the root tree.
+/// A bbolt bucket descriptor, as stored in the root tree.
 pub struct Bucket {
     value: Vec<u8>,
     at: u64,
@@ -36,11 +38,11 @@ pub struct Bucket {
 pub struct Reader<R> {
     file: R,
     meta: Meta,
-    /// One bit for each page.
+    /// A bitmap of the pages that have already been read.
     visited: Vec<u64>,
 }
 
-/// The state of the walk through one tree.
+/// The state of a traversal of one bbolt tree.
 struct Walk<'a, 'b> {
     visit: &'a mut Visit<'b>,
     last_key: Vec<u8>,
@@ -100,7 +102,7 @@ impl<R: Read + Seek> Reader<R> {
         ))
     }
 
-    /// The buckets with these names. It fails without those that are `needed`.
+    /// Looks up the buckets with the given names. Fails if any bucket in `needed` is missing.
     pub fn buckets(
         &mut self,
         names: &[&'static str],
@@ -127,7 +129,7 @@ impl<R: Read + Seek> Reader<R> {
         }
     }
 
-    /// Visits the elements in the order of their keys.
+    /// Calls `visit` for each element of `bucket`, in key order.
     pub fn each(&mut self, bucket: &Bucket, visit: &mut Visit<'_>) -> io::Result<()> {
         let mut visit = |element: Element<'_>| match element.is_bucket {
             true => Err("a bucket holds another bucket".to_owned()),
@@ -146,7 +148,8 @@ impl<R: Read + Seek> Reader<R> {
         }
     }
 
-    /// `from` is the place that points at the page.
+    /// Reads the tree node at `page` and traverses its subtree. `from` is the file offset of the
+    /// reference to it, for error messages.
     fn node(
         &mut self,
         page: u64,

@@ -1,22 +1,23 @@
-//! Writes the trees of a bbolt file in one go, each node before its parent. It holds one unfinished
-//! node for each level.
+//! Writes the B+ trees of a bbolt file sequentially, children before parents. Only one unfinished
+//! node per level is kept in memory.
 
 use super::pages::{BRANCH, BUCKET, ELEMENT_BYTES, LEAF, Meta, NODE_HEAD_BYTES, node_head};
 use std::io::{self, Write};
 
 const PAGE_BYTES: usize = 4096;
-/// Each node ends with padding, so leaves of several pages waste less.
+/// The target size of a leaf node. Nodes are padded to a page boundary, so multi-page leaves waste
+/// less space.
 const LEAF_BYTES: usize = 4 * PAGE_BYTES;
-/// bbolt panics when it rebalances the only child of a branch.
+/// The minimum number of children of a branch node. bbolt panics when it rebalances an only child.
 const CHILDREN_MIN: usize = 2;
 
-/// In a branch, the value is the number of the child's page.
+/// A key and value in a tree node. In a branch node, the value is the child's page number.
 type Element = (Vec<u8>, Vec<u8>);
 
 #[derive(Default)]
 struct Node {
     elements: Vec<Element>,
-    /// Without the head.
+    /// The encoded size of the node's elements, excluding the node header.
     bytes: usize,
 }
 
@@ -30,7 +31,7 @@ impl Node {
         self.elements.push(element);
     }
 
-    /// Removes all but the last `kept` elements, and returns them.
+    /// Removes and returns all elements except the last `kept`.
     fn take(&mut self, kept: usize) -> Vec<Element> {
         let rest = self.elements.split_off(self.elements.len() - kept);
         self.bytes = rest.iter().map(bytes_of).sum();
@@ -38,14 +39,14 @@ impl Node {
     }
 }
 
-/// Writes the pages from number 2 on.
+/// A sequential writer for the data pages of a bbolt file, which follow the two meta pages.
 pub struct Writer<'a> {
     out: &'a mut dyn Write,
     next_page: u64,
     leaf: Node,
-    /// The flags of the elements of leaves.
+    /// The bbolt flags written for each leaf element.
     flags: u32,
-    /// The lowest comes first.
+    /// The unfinished branch node at each tree level, lowest level first.
     branches: Vec<Node>,
     buckets: Vec<Element>,
 }
@@ -62,7 +63,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// The keys of the elements must ascend, and so must the names of the buckets.
+    /// Writes one bucket. Its elements must be sorted by key, and buckets must be written in name
+    /// order.
     pub fn bucket(
         &mut self,
         name: &str,
@@ -74,7 +76,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes the root tree. Returns what belongs into pages 0 and 1.
+    /// Writes the root tree, and returns the contents of the two meta pages.
     pub fn finish(mut self) -> io::Result<[Meta; 2]> {
         self.flags = BUCKET;
         let buckets = std::mem::take(&mut self.buckets);
@@ -87,7 +89,7 @@ impl<'a> Writer<'a> {
         }))
     }
 
-    /// Returns the page of the root.
+    /// Writes sorted elements as a B+ tree, and returns the page number of its root.
     fn tree(&mut self, elements: impl IntoIterator<Item = Element>) -> io::Result<u64> {
         for element in elements {
             if let Some((last, _)) = self.leaf.elements.last() {
@@ -108,7 +110,7 @@ impl<'a> Writer<'a> {
         self.node(kind, &last)
     }
 
-    /// Writes a node, and enters it in the branch of this level.
+    /// Writes a node and adds it as a child of the unfinished branch at `level`.
     fn add_child(&mut self, level: usize, kind: u16, mut node: Vec<Element>) -> io::Result<()> {
         let page = self.node(kind, &node)?;
         if level == self.branches.len() {
@@ -117,14 +119,14 @@ impl<'a> Writer<'a> {
         let branch = &mut self.branches[level];
         branch.push((node.swap_remove(0).0, page.to_le_bytes().into()));
         if branch.bytes > PAGE_BYTES && branch.elements.len() >= 2 * CHILDREN_MIN {
-            // Some children stay, so the last branch of the level has enough of them too.
+            // Keep some children back, so that the last branch on this level also has the minimum.
             let full = branch.take(CHILDREN_MIN);
             self.add_child(level + 1, BRANCH, full)?;
         }
         Ok(())
     }
 
-    /// Returns the number of its first page.
+    /// Writes one tree node, and returns the number of its first page.
     fn node(&mut self, kind: u16, elements: &[Element]) -> io::Result<u64> {
         assert!(kind == LEAF || elements.len() >= CHILDREN_MIN);
         let (mut heads, mut data) = (Vec::new(), Vec::new());

@@ -1,16 +1,17 @@
-//! The layout of a bbolt file, for its reader and its writer. Numbers are little-endian.
+//! The bbolt file layout, shared by the reader and the writer. Numbers are little-endian.
 //!
-//! A *node* of a tree takes one page or several. Its head has the number of its first page (u64),
-//! its kind (u16), its count of elements (u16), and its count of further pages (u32). The heads of
-//! the elements follow, and then their keys and values.
+//! A tree *node* occupies one or more pages. Its header contains its first page number (u64), its
+//! type (u16), its element count (u16) and its number of overflow pages (u32). The element headers
+//! follow, and then the keys and values.
 //!
-//! | element of | four bytes each |
+//! | node type | element header (four bytes per field) |
 //! |---|---|
-//! | a branch | position, length of the key, the child's page (eight bytes) |
-//! | a leaf | flags, position, length of the key, length of the value |
+//! | branch | position, key length, child page (eight bytes) |
+//! | leaf | flags, position, key length, value length |
 //!
-//! A position counts from its element. The values of the root tree are *buckets*: the root page of
-//! another tree (u64), and a counter (u64). With page 0, the bucket's only leaf follows inline.
+//! A position is relative to its element header. The values of the root tree are *buckets*: the
+//! root page of another tree (u64) and a counter (u64). If the root page is 0, the bucket's only
+//! leaf follows inline.
 
 pub const NODE_HEAD_BYTES: usize = 16;
 pub const ELEMENT_BYTES: usize = 16;
@@ -19,17 +20,17 @@ pub const BUCKET_HEAD_BYTES: usize = 16;
 pub const BRANCH: u16 = 1;
 pub const LEAF: u16 = 2;
 const META: u16 = 4;
-/// The flag of a leaf's element whose value is a bucket.
+/// The flag that marks a leaf element whose value is a bucket.
 pub const BUCKET: u32 = 1;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const FORMAT: u32 = 2;
-/// bbolt then finds the free pages itself.
+/// The freelist page number that means no freelist is stored, so that bbolt rebuilds it.
 const NO_FREE_LIST: u64 = u64::MAX;
 const CHECKSUM_AT: usize = 72;
 pub const META_BYTES: usize = CHECKSUM_AT + 8;
 
-/// The number of `N` bytes at `at`. The caller has checked the length.
+/// Reads an `N`-byte little-endian integer at offset `at`. The caller must have checked the bounds.
 pub fn number<const N: usize>(bytes: &[u8], at: usize) -> u64 {
     let mut whole = [0; 8];
     whole[..N].copy_from_slice(&bytes[at..at + N]);
@@ -46,7 +47,8 @@ pub fn node_head(page: u64, kind: u16, count: u16, further_pages: u32) -> Vec<u8
     parts.concat()
 }
 
-/// Pages 0 and 1 each have one. The sound one with the later transaction counts.
+/// The contents of a bbolt meta page. Pages 0 and 1 each hold one, and the valid one with the
+/// higher transaction ID is used.
 #[derive(Clone, Copy)]
 pub struct Meta {
     pub page_bytes: u64,
@@ -55,7 +57,7 @@ pub struct Meta {
     pub transaction: u64,
 }
 
-/// FNV-1a.
+/// Computes the FNV-1a checksum of a meta page.
 fn checksum(page: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
     (page[NODE_HEAD_BYTES..CHECKSUM_AT].iter()).fold(0xcbf2_9ce4_8422_2325, step)
@@ -78,7 +80,7 @@ impl Meta {
         })
     }
 
-    /// The whole page, whose number follows from the transaction.
+    /// Encodes a complete meta page. Its page number is the transaction ID modulo 2.
     pub fn encode(&self) -> Vec<u8> {
         let mut page = node_head(self.transaction % 2, META, 0, 0);
         for field in [MAGIC, FORMAT, self.page_bytes as u32, 0] {

@@ -1,7 +1,7 @@
-//! Writes a store as etcd's database.
+//! Writes a store as an etcd database.
 //!
-//! The first pages name the last one, so a first pass only counts. The database has no
-//! `storageVersion`, because an older etcd would refuse it.
+//! The meta pages come first but refer to the last page, so a first pass only counts pages.
+//! `storageVersion` is omitted, because older etcd releases would reject it.
 
 use super::buckets::{self, Facts, StoredLease, revision_key};
 use super::page_writer::Writer;
@@ -13,12 +13,13 @@ use crate::state::store::Store;
 use prost::Message;
 use std::io::{self, Write};
 
-/// A version from before the history, and its revision.
+/// A key version that predates the retained history, paired with its mod revision.
 type Early<'a> = (i64, &'a Entry);
 
 pub struct Layout<'a> {
     store: &'a Store,
-    /// The store orders them by key, and etcd by revision.
+    /// The key versions that predate the retained history, sorted by revision as etcd's format
+    /// requires.
     early: Vec<Early<'a>>,
     metas: [Meta; 2],
 }
@@ -29,7 +30,8 @@ fn early(keys: &Keys) -> impl Iterator<Item = Early<'_>> {
         .filter(|(_, entry)| entry.is_live())
 }
 
-/// The memory that writing a store takes, beside a few nodes. It visits the keys to find out.
+/// Returns the size of the sort buffer needed to back up `store`, which dominates a backup's memory
+/// usage. Scans the keys to compute it.
 pub fn sort_bytes(store: &Store) -> usize {
     early(&store.keys).count() * size_of::<Early<'_>>()
 }
@@ -83,7 +85,7 @@ fn write_nodes(store: &Store, early: &[Early<'_>], out: &mut dyn Write) -> io::R
     )?;
     file.bucket(buckets::CLUSTER, [])?;
     file.bucket(buckets::KEY, versions(keys, early))?;
-    // As bytes, negative ids come last.
+    // In byte order, negative IDs sort last.
     let leases = store.leases.range(0..).chain(store.leases.range(..0));
     let leases = leases.map(|(&id, lease)| {
         let value = StoredLease { id, ttl: lease.ttl }.encode_to_vec();
