@@ -1,4 +1,7 @@
-//! The commands of the program `quorate`.
+//! The commands of the `quorate` binary, with [`cli::main`] as the entry point.
+//!
+//! To embed a node in an application, use `quorate-engine`. To connect to a quorum, use
+//! `quorate-client`.
 #![forbid(unsafe_code)]
 
 pub mod cli;

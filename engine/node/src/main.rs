@@ -1,4 +1,4 @@
-//! The program `quorate`. All of it is in the library; see `cli`.
+//! The `quorate` binary, which only calls the library's `cli` module.
 #![forbid(unsafe_code)]
 
 use std::process::ExitCode;

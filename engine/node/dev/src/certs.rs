@@ -1,7 +1,8 @@
-//! Makes a certificate authority and certificates for nodes and clients.
+//! Creates a certificate authority (CA) and issues certificates for nodes and clients.
 //!
-//! `ca.pem` is what everybody trusts, and `ca-key.pem` signs further certificates. Each other file
-//! has a certificate, that of the authority, and the private key: the form that Kafka's keys take.
+//! `ca.pem` is the CA certificate that nodes and clients trust, and `ca-key.pem` is its signing
+//! key. Each issued file holds a certificate, the CA certificate and the private key, which is
+//! Kafka's PEM key store format.
 
 use crate::DevError;
 use rcgen::{
@@ -23,7 +24,7 @@ const CA_NAME: &str = "Quorate CA";
 const CA_DAYS: u64 = 3650;
 const DAY_S: u64 = 86_400;
 
-/// An authority in a directory.
+/// A certificate authority whose files are stored in one directory.
 pub struct Authority {
     dir: PathBuf,
     pem: String,
@@ -40,8 +41,8 @@ fn refused(path: &Path, why: &str) -> DevError {
     DevError::io("make a certificate in", path)(io::Error::other(why))
 }
 
-/// Whether a certificate of the text has the authority's name and this key. Trust stores get a
-/// second one while the authority changes.
+/// Returns whether `pem` contains a certificate with Quorate's CA name and the public key of `key`.
+/// A trust store holds two certificates during a CA rotation.
 fn is_authority_of(pem: &str, key: &KeyPair) -> bool {
     let mut certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).flatten();
     certificates.any(|der| {
@@ -50,7 +51,8 @@ fn is_authority_of(pem: &str, key: &KeyPair) -> bool {
     })
 }
 
-/// The parameters of a certificate that counts from yesterday on: clocks differ.
+/// Returns the parameters of a certificate that expires in `days` days. It is backdated by one day
+/// to tolerate clock skew.
 fn parameters(name: &str, now_s: u64, days: u64) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     parameters.distinguished_name = DistinguishedName::new();
@@ -62,10 +64,11 @@ fn parameters(name: &str, now_s: u64, days: u64) -> CertificateParams {
 }
 
 impl Authority {
-    /// The authority in `dir`, made if there is none.
+    /// Opens the CA in `dir`, creating it if it does not exist.
     ///
     /// # Errors
-    /// Its files cannot be read or written.
+    /// Fails if the CA's files cannot be read or written, or if its key is missing or does not
+    /// match its certificate.
     pub fn open(dir: &Path, now_s: u64) -> Result<Self, DevError> {
         let mut authority = parameters(CA_NAME, now_s, CA_DAYS);
         authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -101,16 +104,17 @@ impl Authority {
         })
     }
 
-    /// The file that everybody trusts.
+    /// Returns the path of the CA certificate, `ca.pem`.
     #[must_use]
     pub fn path(&self) -> PathBuf {
         self.dir.join(CA_FILE)
     }
 
-    /// Makes `name.pem`: for a node that is reached at `hosts`, or for a client if there are none.
+    /// Issues a certificate as `<name>.pem` and returns its path. It is a node certificate for
+    /// `hosts`, or a client certificate if `hosts` is empty.
     ///
     /// # Errors
-    /// The file is there, or cannot be written, or a host is none.
+    /// Fails if the file already exists or cannot be written, or if `name` or a host is invalid.
     pub fn issue(&self, name: &str, hosts: &[String], days: u64) -> Result<PathBuf, DevError> {
         let path = self.dir.join(format!("{name}.pem"));
         if name.contains('/') {
@@ -128,7 +132,7 @@ impl Authority {
         certificate.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         certificate.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if !hosts.is_empty() {
-            // Nodes connect to each other.
+            // A node is both a TLS client and a TLS server, because nodes connect to each other.
             certificate
                 .extended_key_usages
                 .push(ExtendedKeyUsagePurpose::ServerAuth);
@@ -146,7 +150,7 @@ impl Authority {
     }
 }
 
-/// Writes a file that is not there yet.
+/// Creates and fsyncs a file, failing if it already exists.
 fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), DevError> {
     let mut options = File::options();
     let file = options.write(true).create_new(true).mode(mode).open(path);

@@ -1,10 +1,15 @@
-//! `quorate dev`: a quorum on this machine, each voter a process of its own.
+//! The implementation of `quorate dev`, which runs a quorum on one machine with one process per
+//! voter.
 //!
-//! The supervisor sets the directories up on first use, starts the voters, watches them and tells
-//! how they are, and follows changes of the voters. It restarts none that ended: somebody who kills
-//! a voter wants to see what a quorum does without it. Parts: [`layout`] (what is on disk),
-//! [`voter`] (one process), [`status`] (asking the quorum), [`screen`] (showing it), [`supervisor`]
-//! (the loop).
+//! [`run_quorum`] creates the directories on first use, starts the voters, and displays their state
+//! until it receives a stop signal. It never restarts a voter that has exited, because a user who
+//! kills a voter wants to see how the quorum behaves without it.
+//!
+//! Another process can add or remove voters through [`RunningQuorum`]. It communicates with the
+//! supervisor only through files in the quorum's directory.
+//!
+//! Internally, `layout` manages the files, `voter` wraps one child process, `status` polls the
+//! quorum, `screen` draws the output, and `supervisor` is the event loop.
 #![forbid(unsafe_code)]
 
 mod access_files;
@@ -34,193 +39,193 @@ use thiserror::Error;
 
 pub use voter::keep_to_one_cpu;
 
-/// What `quorate dev` is told.
+/// The options of `quorate dev`.
 #[derive(Clone, Debug)]
 pub struct DevOptions {
-    /// How many voters; `None`: as many as there are, 3 on first use.
+    /// The number of voters. `None` keeps the existing number, or creates 3 on first use.
     pub voters: Option<u8>,
-    /// Where everything is kept.
+    /// The directory that holds the data and configuration of all voters.
     pub dir: PathBuf,
-    /// Client port of voter 1; `None`: as it is, 9092 on first use.
+    /// The client port of voter 1. `None` keeps the existing port, or selects 9092 on first use.
     pub base_port: Option<u16>,
-    /// One line of JSON instead of the table.
+    /// Whether to print one line of JSON instead of the status table.
     pub json: bool,
-    /// `--log-level` and `--log-format` for the voters.
+    /// The logging options passed to the voters.
     pub logging: VoterLogging,
-    /// The time, in seconds since 1970.
+    /// The current time, in seconds since the Unix epoch.
     pub now_s: u64,
 }
 
-/// How voters log.
+/// The logging options passed to each voter process.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct VoterLogging {
-    /// `--log-level`; `None`: as RUST_LOG says.
+    /// The value of `--log-level`. `None` defers to `RUST_LOG`.
     pub level: Option<&'static str>,
-    /// `--log-format`; `None`: as it is by default.
+    /// The value of `--log-format`. `None` selects the default format.
     pub format: Option<&'static str>,
 }
 
-/// Why the quorum does not run, or not any more.
+/// An error while creating, running or changing a development quorum.
 #[derive(Debug, Error)]
 pub enum DevError {
-    /// Other voters than asked for are there.
+    /// The existing quorum has a different number of voters than requested.
     #[error(
         "{} has {found} voters, but --voters is {asked}. Use another --dir, or delete this one to \
          start again",
         dir.display()
     )]
     OtherVoters {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
-        /// What is there.
+        /// The number of existing voters.
         found: usize,
-        /// What is asked for.
+        /// The number of voters requested with `--voters`.
         asked: usize,
     },
-    /// A quorum is secured when it is made.
+    /// `--secure` was given, but the existing quorum was created without it.
     #[error(
         "{} has a quorum without encryption. Use another --dir for a secured one", dir.display()
     )]
     NotSecured {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
     },
-    /// A part of what was set up is gone.
+    /// A voter's configuration or data is missing.
     #[error(
         "{} is incomplete: {} is missing. A voter must not start again without its data. For a new \
          quorum, delete the directories of all voters there",
         dir.display(), missing.display()
     )]
     Incomplete {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
-        /// What is not there.
+        /// The missing file or directory.
         missing: PathBuf,
     },
-    /// Somebody changed a file that would have to change.
+    /// A configuration file needs to be regenerated, but the user has edited it.
     #[error(
         "{} was edited, so `quorate dev` does not adapt it to {reason}. Edit the files of all \
          voters by hand",
         path.display()
     )]
     Edited {
-        /// The file.
+        /// The edited configuration file.
         path: PathBuf,
-        /// Why it must change.
+        /// The change that requires regenerating the file.
         reason: &'static str,
     },
-    /// `--only` without a quorum.
+    /// The command needs an existing quorum, but the directory contains none.
     #[error("{0} contains no quorum yet. To create one, run: quorate dev --dir {0}", dir.display())]
     NothingThere {
-        /// `--dir`.
+        /// The directory given with `--dir`.
         dir: PathBuf,
     },
-    /// `--only` with an id that no voter has.
+    /// `--only` names a voter that does not exist.
     #[error("{} has no voter {id}. Its {voters} voters have folders there", dir.display())]
     NoSuchVoter {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
-        /// The id.
+        /// The requested voter ID.
         id: NodeId,
-        /// How many there are.
+        /// The number of existing voters.
         voters: usize,
     },
-    /// Voters can only be changed while the quorum runs.
+    /// The voters cannot be changed because the quorum is not running.
     #[error(
         "the voters in {0} are not running. Start them first: quorate dev --dir {0}",
         dir.display()
     )]
     NotRunning {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
     },
-    /// Voters were added and removed too often.
+    /// No voter can be added, because all IDs that have ports assigned have been used.
     #[error(
         "{} has had voters up to id {last}, and there are no ports for more. Use another --dir",
         dir.display()
     )]
     NoIdLeft {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
-        /// The highest id.
+        /// The highest supported voter ID.
         last: NodeId,
     },
-    /// A voter runs already. Its quorum would be taken for the one that is to be started.
+    /// A voter in this directory is already running, and would be mistaken for a newly started one.
     #[error(
         "{} is in use: its voter {id} is running. Use that quorum, or stop it first. A second \
          quorum needs its own --dir and --base-port", dir.display()
     )]
     InUse {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
-        /// The voter.
+        /// The ID of the running voter.
         id: NodeId,
     },
-    /// The ports do not fit below 65536, or those of clients reach those of peers.
+    /// The base port is so high that a voter would need a port above 65535.
     #[error(
         "--base-port {base_port} is too high: the voters need ports up to {last}, but 65535 is the \
          highest"
     )]
     PortsTooHigh {
-        /// `--base-port`.
+        /// The requested base port.
         base_port: u16,
-        /// The highest one needed.
+        /// The highest port that the voters would need.
         last: u32,
     },
-    /// The path cannot stand in a configuration file.
+    /// The directory's path cannot be represented in a configuration file.
     #[error(
         "the path {} cannot be written in a configuration file. Use a --dir in UTF-8 and without \
          commas",
         dir.display()
     )]
     UnusablePath {
-        /// The path.
+        /// The unusable path.
         dir: PathBuf,
     },
-    /// The file system cannot hold a log.
+    /// The directory's file system is unsuitable for a log.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// A voter's configuration.
+    /// A voter's configuration is unreadable or invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A voter's directory.
+    /// A voter's data directory could not be formatted or validated.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// A voter ended before there was a leader.
+    /// A voter exited before the first leader was elected.
     #[error("voter {id} did not start: {reason} (its log: {})", log.display())]
     DidNotStart {
-        /// Which.
+        /// The ID of the voter that exited.
         id: NodeId,
-        /// The voter's own words, or how it ended.
+        /// The voter's error message, or else a description of its exit status.
         reason: String,
-        /// Its log.
+        /// The path of the voter's `log.txt`.
         log: PathBuf,
     },
-    /// No leader in time.
+    /// No leader was elected before the timeout.
     #[error("no leader was elected within {seconds} s. See {}/voter-*/log.txt", dir.display())]
     NoLeader {
-        /// How long was waited.
+        /// The timeout in seconds.
         seconds: u64,
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
     },
-    /// All voters ended by themselves.
+    /// All voters exited without the supervisor stopping them.
     #[error("all voters have stopped. See {}/voter-*/log.txt", dir.display())]
     AllGone {
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
     },
-    /// The system refused.
+    /// A file or process operation failed.
     #[error("cannot {operation} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed, as a verb phrase for the error message.
         operation: &'static str,
-        /// On what.
+        /// The path that the operation was applied to.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Standard output is closed.
+    /// Writing to standard output failed.
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
 }
@@ -236,12 +241,13 @@ impl DevError {
     }
 }
 
-/// Sets the voters up if need be and runs them until SIGINT or SIGTERM. `is_secure`: with encrypted
-/// listeners, certificates and a user.
+/// Creates the voters if necessary and runs them until SIGINT or SIGTERM. With `is_secure`, a new
+/// quorum gets TLS listeners, certificates and a user.
 ///
 /// # Errors
-/// They cannot be set up or started, no leader appears (with `json`), or all of them ended. Or the
-/// quorum exists and is not secured.
+/// Fails if the voters cannot be created or started, if all of them exit, or if no leader is
+/// elected in time in JSON mode. Also fails if `is_secure` is set but the existing quorum is not
+/// secured.
 pub fn run_quorum(options: &DevOptions, is_secure: bool) -> Result<(), DevError> {
     let layout = Layout::prepare(options, is_secure)?;
     layout.check_unused()?;
@@ -249,17 +255,17 @@ pub fn run_quorum(options: &DevOptions, is_secure: bool) -> Result<(), DevError>
     Supervisor::start(&layout, options)?.run(only_for_trials)
 }
 
-/// A quorum of `quorate dev` that runs, for those who change its voters.
+/// A handle for adding voters to and removing voters from a running `quorate dev` quorum.
 #[derive(Clone, Debug)]
 pub struct RunningQuorum {
     layout: Layout,
 }
 
 impl RunningQuorum {
-    /// The one in `options.dir`.
+    /// Opens the running quorum in `options.dir`.
     ///
     /// # Errors
-    /// There is none, or it does not run.
+    /// Fails if the directory has no quorum, or if none of its voters is running.
     pub fn find(options: &DevOptions) -> Result<Self, DevError> {
         let layout = Layout::existing(options)?;
         match layout.running() {
@@ -268,71 +274,73 @@ impl RunningQuorum {
         }
     }
 
-    /// Where clients reach its voters.
+    /// Returns the client addresses of the voters.
     #[must_use]
     pub fn addresses(&self) -> Vec<Endpoint> {
         let voters = self.layout.voters.iter();
         voters.filter_map(VoterPlan::address).cloned().collect()
     }
 
-    /// Whether `quorate dev` runs a voter with this id.
+    /// Returns whether `quorate dev` manages a voter with this ID.
     #[must_use]
     pub fn has(&self, id: NodeId) -> bool {
         self.layout.voters.iter().any(|voter| voter.id == id)
     }
 
-    /// Name of its log's topic.
+    /// Returns the topic name of the quorum's log.
     #[must_use]
     pub fn topic(&self) -> &str {
         &self.layout.voters[0].config.topic_name
     }
 
-    /// The settings that its clients need, if its listeners are secured.
+    /// Returns the path of the client settings file, if the quorum is secured.
     #[must_use]
     pub fn client_file(&self) -> Option<PathBuf> {
         Some(secure::client_file(&self.layout.dir)).filter(|path| path.exists())
     }
 
-    /// The id that [`Self::make_voter`] gives.
+    /// Returns the ID that [`Self::make_voter`] will assign.
     ///
     /// # Errors
-    /// All ids are used up.
+    /// Fails if all IDs have been used.
     pub fn next_id(&self) -> Result<NodeId, DevError> {
         self.layout.next_id()
     }
 
-    /// Makes the directory of one more node. A running `quorate dev` starts it. The quorum still
-    /// has to add it as a voter.
+    /// Creates the directory of an additional node and returns its ID. The running supervisor
+    /// starts the node, but the caller must still add it to the voter set.
     ///
     /// # Errors
-    /// Its files cannot be written.
+    /// Fails if the node's files cannot be written.
     pub fn make_voter(&self, now_s: u64) -> Result<NodeId, DevError> {
         self.layout.make_next(now_s).map(|voter| voter.id)
     }
 
-    /// Checks that all nodes have the same users and rules.
+    /// Checks that all nodes have the same users and ACL rules.
     ///
     /// # Errors
-    /// They differ, or cannot be read.
+    /// Fails if the files differ or cannot be read.
     #[doc(hidden)]
     pub fn check_access(&self) -> Result<(), DevError> {
         let first = &self.layout.voters[0].config;
         self.layout.access_files(first).map(drop)
     }
 
-    /// Notes that the quorum has removed a voter. A running `quorate dev` stops it. Its data stays.
+    /// Records that voter `id` was removed, so that the running supervisor stops it. The voter's
+    /// data is kept.
     ///
     /// # Errors
-    /// The note cannot be written.
+    /// Fails if the list of removed voters cannot be written.
     pub fn note_removed(&self, id: NodeId) -> Result<(), DevError> {
         layout::note_removed(&self.layout.dir, id)
     }
 }
 
-/// The configuration of voter `id`, to run it alone.
+/// Returns the configuration for running voter `id` in this process, and applies
+/// [`keep_to_one_cpu`].
 ///
 /// # Errors
-/// There is no such voter.
+/// Fails if the quorum cannot be loaded or has no such voter.
 pub fn only(options: &DevOptions, id: NodeId) -> Result<ServerConfig, DevError> {
     let layout = Layout::existing(options)?;
     let voters = layout.voters.len();

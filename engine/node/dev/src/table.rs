@@ -1,41 +1,42 @@
-//! The state of the quorum as lines of text. Pure: no terminal, no clock.
+//! Formats the quorum's state as lines of text, without accessing the terminal or the clock.
 
 use super::status::QuorumStatus;
 use quorate_raft::NodeId;
 use quorate_wire::describe_quorum::DescribedReplica;
 
-/// A follower that has not fetched for longer than this is told as silent. A healthy one fetches
-/// at least every 500 ms.
+/// The time without a Fetch after which a follower is shown as unresponsive. A healthy follower
+/// fetches at least every 500 ms.
 const SILENT_AFTER_MS: i64 = 3000;
 
-/// A Fetch may be counted this long after the death of who sent it.
+/// The grace period after a voter's exit in which the leader may still record its last Fetch. A
+/// later Fetch implies a restart.
 const DEAD_FETCH_MS: i64 = 500;
 
-/// No line is longer: terminals are at least so wide.
+/// The maximum line width, which fits a standard terminal.
 const COLUMNS: usize = 80;
 
-/// One voter, as far as the supervisor knows it itself.
+/// The supervisor's local information about one voter.
 #[derive(Clone, Debug)]
 pub(super) struct VoterRow {
     pub id: NodeId,
     pub address: String,
     pub peer_address: String,
-    /// The URL of its page, or "-".
+    /// The URL of the voter's status page, or "-" if it has none.
     pub page: String,
-    /// Set once its process has ended.
+    /// The exit details, once the voter's process has exited.
     pub gone: Option<Gone>,
 }
 
-/// The end of a voter's process.
+/// The cause and time of a voter process's exit.
 #[derive(Clone, Debug)]
 pub(super) struct Gone {
-    /// In a few words.
+    /// A short description of the exit status.
     pub how: String,
-    /// In ms since 1970.
+    /// The time of the exit, in milliseconds since the Unix epoch.
     pub at_ms: i64,
 }
 
-/// The table: a heading, one line per voter, and what somebody needs who uses the quorum.
+/// Formats the status table: a heading, one line per voter, the leader, and usage hints.
 pub(super) fn lines(
     voters: &[VoterRow],
     status: Option<&QuorumStatus>,
@@ -64,7 +65,8 @@ pub(super) fn lines(
     lines
 }
 
-/// Where a reassignment leads, and what it waits for.
+/// Describes the target voters of an ongoing reassignment and the nodes it is waiting for, if there
+/// is one.
 fn moving(status: &QuorumStatus) -> Option<String> {
     let listed = |only_awaited: bool| {
         let shown = status
@@ -81,7 +83,8 @@ fn moving(status: &QuorumStatus) -> Option<String> {
     }
 }
 
-/// Addresses for a client to begin with, as many as fit into `columns`. One is enough.
+/// Joins as many client addresses as fit in `columns`. The list may be partial, because a client
+/// needs only one to bootstrap.
 pub(super) fn addresses(voters: &[VoterRow], columns: usize) -> String {
     let mut list = String::new();
     for voter in voters {
@@ -94,7 +97,8 @@ pub(super) fn addresses(voters: &[VoterRow], columns: usize) -> String {
     list
 }
 
-/// The leader's page, since that voter runs; without a leader the first one's.
+/// Returns the status page URL of the leader, which is known to be running, or else that of the
+/// first voter.
 fn page<'a>(voters: &'a [VoterRow], status: Option<&QuorumStatus>) -> &'a str {
     let leader = voters
         .iter()
@@ -112,7 +116,7 @@ fn row(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
     )
 }
 
-/// Log end and lag of a voter, as the leader knows them.
+/// Formats a voter's log end offset and lag as reported by the leader, with "-" for unknown values.
 fn offsets(id: NodeId, status: Option<&QuorumStatus>) -> (String, String) {
     let end_of = |id: NodeId| {
         let replica = replica(status?, id)?;
@@ -134,7 +138,7 @@ fn replica(status: &QuorumStatus, id: NodeId) -> Option<&DescribedReplica> {
     all.find(|replica| replica.replica_id == id)
 }
 
-/// What a voter is doing, in a few words.
+/// Returns a short description of a voter's role or exit status.
 fn state(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String {
     let last_fetch =
         status.and_then(|status| Some(replica(status, voter.id)?.last_fetch_timestamp));
@@ -184,7 +188,7 @@ mod tests {
         }
     }
 
-    /// Leader 1, and voter 2 that last fetched at `fetched`.
+    /// Builds a status in which voter 1 is the leader and voter 2 last fetched at `fetched`.
     fn status(fetched: i64) -> QuorumStatus {
         let replica = |id, end, last_fetch_timestamp| DescribedReplica {
             replica_id: id,

@@ -1,4 +1,8 @@
-//! The process of the program `quorate` around its node: signals, systemd, limits and panics.
+//! Process-wide setup for a standalone Quorate node: signals, systemd, resource limits and panics.
+//!
+//! `quorate-engine` can be embedded in any application, so it leaves process-wide state alone. This
+//! crate provides that part for a process that runs only a node. It turns [`signals`] into stop and
+//! reload requests, reports to [`systemd`], raises the open file limit, and aborts on any panic.
 #![forbid(unsafe_code)]
 
 mod process;

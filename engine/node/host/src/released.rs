@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! Compatibility shims that preserve the public API of release 0.2.0.
 
 use crate::signals::NodeSignals;
 use quorate_engine::{Controls, StopRequest};

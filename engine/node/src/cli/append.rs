@@ -1,7 +1,7 @@
-//! `quorate append`: lines of standard input become committed records.
+//! `quorate append`, which commits each line of standard input as a record.
 //!
-//! A thread reads lines into a bounded channel; what has come in meanwhile is sent at once, a batch
-//! per line. A line is printed only after its commit.
+//! A thread reads lines into a bounded channel. The lines waiting there are pipelined to the
+//! leader, one batch per line. Each offset is printed only after its record has committed.
 
 use super::CliError;
 use super::args::{Addresses, AppendArgs};
@@ -18,7 +18,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Lines on their way at once. More would only wait at the leader.
+/// The maximum number of lines in flight. More would only queue at the leader.
 const LINES_IN_FLIGHT_MAX: usize = 32;
 
 /// Appends until standard input ends.
@@ -65,7 +65,8 @@ struct Appender<'a> {
 }
 
 impl Appender<'_> {
-    /// Commits the lines, each as a batch, several in flight. `first` numbers them for messages.
+    /// Commits each line as a separate batch, with pipelining. `first` is the first line's number,
+    /// for error messages.
     async fn append_each(&mut self, lines: &[Vec<u8>], first: usize) -> Result<(), CliError> {
         let now_ms = unix_ms();
         let mut batches = Vec::with_capacity(lines.len());
@@ -105,7 +106,8 @@ impl Appender<'_> {
     }
 }
 
-/// One batch with a record for each of `lines`, of which the first is line `number` of the input.
+/// Builds a batch with one record per line. `number` is the first line's number, for error
+/// messages.
 fn batch(
     key: Option<&[u8]>,
     lines: &[Vec<u8>],
@@ -128,7 +130,7 @@ fn batch(
     Ok(builder.build().into())
 }
 
-/// Prints a committed offset, as long as the output has a reader. The append goes on without one.
+/// Prints a committed offset. If printing fails, it is disabled so that appending can continue.
 fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) {
     let ms = elapsed.as_secs_f64() * 1000.0;
     let line = format_args!("offset {offset} committed in {ms:.3} ms");
@@ -142,7 +144,8 @@ fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) 
     }
 }
 
-/// Waits for a line, then takes those that are there already. Empty: the input has ended.
+/// Blocks for one line, then also takes those already queued. Returns an empty vector at the end of
+/// the input.
 fn next_burst(lines: &Receiver<io::Result<Vec<u8>>>) -> io::Result<Vec<Vec<u8>>> {
     let Ok(first) = lines.recv() else {
         return Ok(Vec::new());
@@ -151,7 +154,7 @@ fn next_burst(lines: &Receiver<io::Result<Vec<u8>>>) -> io::Result<Vec<Vec<u8>>>
     std::iter::once(first).chain(rest).collect()
 }
 
-/// The lines of standard input, from a thread that ends with the input.
+/// Spawns a thread that sends the lines of standard input to the returned channel.
 fn read_lines() -> io::Result<Receiver<io::Result<Vec<u8>>>> {
     let (sender, lines) = sync_channel(LINES_IN_FLIGHT_MAX);
     let read = move || send_lines(&mut io::stdin().lock(), &sender);
@@ -180,8 +183,8 @@ fn send_lines(input: &mut impl BufRead, lines: &SyncSender<io::Result<Vec<u8>>>)
     }
 }
 
-/// Bytes that editors of other systems add to a line, and the tool that removes them. They are not
-/// removed here, because a record need not be text.
+/// Detects a byte-order mark or carriage return, and returns its description and a tool that
+/// removes it. The bytes are not stripped, because records may be binary.
 fn foreign_text(line: &[u8]) -> Option<(&'static str, &'static str)> {
     match line {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(("the byte-order mark of UTF-16", "dos2unix")),
@@ -192,8 +195,8 @@ fn foreign_text(line: &[u8]) -> Option<(&'static str, &'static str)> {
     }
 }
 
-/// The next line without its end; `None` at the end of the input. One that is too long for a batch
-/// comes cut, and is refused as such later.
+/// Reads a line without its newline, or returns `None` at the end of the input. An oversized line
+/// is cut just above the batch limit, so that it is rejected later.
 fn next_line(input: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     let limit = BATCH_BYTES_MAX as u64 + 1;
@@ -206,7 +209,7 @@ fn next_line(input: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(line))
 }
 
-#[allow(clippy::disallowed_methods)] // the command line is where time comes in
+#[allow(clippy::disallowed_methods)] // commands may read the real clock
 fn now() -> Instant {
     Instant::now()
 }

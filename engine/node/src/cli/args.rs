@@ -1,4 +1,4 @@
-//! Every command and flag with its help text.
+//! The clap definitions of all commands and flags. Their doc comments are the help text.
 
 mod group;
 mod keys;
@@ -158,7 +158,7 @@ Examples:
 }
 
 impl Command {
-    /// The settings of the client that this command is.
+    /// Returns the client security options of this command, if it connects to a quorum.
     pub(super) fn access(&self) -> Option<&Access> {
         match self {
             Self::Quorum(command) => Some(match command {
@@ -185,7 +185,7 @@ impl Command {
         }
     }
 
-    /// Whether this process is a node itself, so that its log is what the operator looks at.
+    /// Returns whether this command runs a node in the current process.
     pub(super) fn runs_a_node(&self) -> bool {
         match self {
             Self::Server(_) | Self::Start(_) => true,
@@ -350,7 +350,8 @@ pub(super) struct ServerArgs {
     pub for_trial: bool,
 }
 
-/// An id may begin with a dash. But an empty shell variable must not make the next option the id.
+/// Parses `--cluster-id`. An ID may start with a dash, but known options are rejected, so that an
+/// empty shell variable does not turn the next option into the ID.
 fn cluster_id(text: &str) -> Result<String, &'static str> {
     let name = text.split('=').next().unwrap_or_default();
     let is_named = |option: &clap::Arg| {
@@ -444,7 +445,7 @@ pub(super) struct VoterArgs {
     pub id: NodeId,
 }
 
-/// A setting and its value.
+/// Parses a `NAME=VALUE` argument.
 fn setting(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write it as NAME=VALUE")?;
     Ok((name.trim().to_owned(), value.trim().to_owned()))

@@ -1,4 +1,4 @@
-//! `quorate checkpoint`: all committed records in one file, as Kafka's snapshots are.
+//! `quorate checkpoint`, which exports all committed records in Kafka's snapshot format.
 
 use super::CliError;
 use super::args::{Addresses, CheckpointArgs};
@@ -13,12 +13,12 @@ use quorate_terminal::progress::Meter;
 use quorate_wire::ListenerKind;
 use std::io;
 
-/// How long the leader may hold a response: never, as only committed records are asked for.
+/// The maximum wait of a Fetch. It is zero because the requested records are already committed.
 const WAIT_MS: i32 = 0;
-/// Records in each response.
+/// The maximum number of record bytes per Fetch response.
 const BYTES_MAX: i32 = 1 << 20;
 
-/// Writes the file and prints its path.
+/// Writes the checkpoint file and prints its path.
 pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
     if is_log_folder(&args.to) {
         let why = "a node keeps its log there, and would take the file for its own snapshot. Name \
@@ -46,7 +46,7 @@ async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
         dir: args.to.clone(),
         source,
     })?;
-    // A user who may only read gets a checkpoint too.
+    // Ignore errors, because a read-only user may lack permission to read the policy.
     let policy = policy(&mut client).await.unwrap_or_default();
     let mut meter = Meter::new("saved", false);
     let add = |header: &BatchHeader, batch: &[u8]| {
@@ -61,7 +61,7 @@ async fn write(args: &CheckpointArgs, search: Search) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
-/// The last batch before `end`.
+/// Fetches the header of the last batch before `end`, or returns `None` if there is none.
 async fn last_before(client: &mut Client, end: Offset) -> Result<Option<BatchHeader>, CliError> {
     if end == Offset(0) {
         return Ok(None);

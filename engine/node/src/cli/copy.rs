@@ -7,19 +7,19 @@ use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::OFFSET_GAP;
 use quorate_terminal::progress::Meter;
 
-/// How long the leader may hold a response. It does so only if it lacks committed records.
+/// The maximum wait of a Fetch. The leader waits only if it has no committed records to return.
 const WAIT_MS: i32 = 500;
-/// Records in each response.
+/// The maximum number of record bytes per Fetch response.
 const BYTES_MAX: i32 = 4 << 20;
-/// Responses in a row without a new record, after which the copy fails.
+/// The number of consecutive responses without new records after which the copy fails.
 const EMPTY_RESPONSES_MAX: u32 = 30;
 
-/// Calls `add` for each committed batch from `start` on. `policy`: that at the start.
-/// Returns the end of the copied batches, and the policy at that moment.
+/// Calls `add` for each committed batch from `start`. Returns the end offset of the copy and the
+/// cleanup policy at the end. `policy` is the one read before the copy.
 ///
-/// Below the start of its log a leader reads from its newest snapshot, and that lacks records that
-/// newer ones replace. So the copy must not end before that snapshot does. That is certain if the
-/// last round read nothing but the log.
+/// A leader serves offsets below its first segment from its newest snapshot, which omits superseded
+/// records. The copy must therefore extend at least to the end of that snapshot. To ensure this, it
+/// keeps catching up until one pass was served by a single leader from its segments alone.
 pub(super) async fn copy_log(
     client: &mut Client,
     start: Offset,
@@ -35,7 +35,7 @@ pub(super) async fn copy_log(
         while next < end {
             let fetched = client.fetch(next, WAIT_MS, BYTES_MAX).await?.records;
             empty += 1;
-            // Batches after `end` count too: compaction may have removed all before them.
+            // Keep batches beyond `end` too, because compaction may have removed all earlier ones.
             for batch in batches(&fetched) {
                 let offset = next;
                 let (header, range) = batch.map_err(|source| CliError::Batch { offset, source })?;
@@ -61,7 +61,7 @@ pub(super) async fn copy_log(
         }
     };
     let last_policy = self::policy(client).await?;
-    // A compacted log forgets after a while that a key was deleted.
+    // Compaction drops tombstones after `delete.retention.ms`, so a slower copy may miss deletions.
     let policies = policy.into_iter().chain(last_policy);
     let compacted = policies.filter(|policy| policy.cleanup == Cleanup::Compact);
     let shortest = compacted.map(|policy| policy.delete_retention_ms).min();
@@ -73,9 +73,10 @@ pub(super) async fn copy_log(
     }
 }
 
-/// The lowest offset that a consumer may fetch. It is below `earliest` if retention has last
-/// removed only control records. A consumer there has missed nothing, and must continue after a
-/// restore.
+/// Finds the lowest offset that a consumer may fetch, by binary search.
+///
+/// It is below `earliest` if the last records removed by retention were control records. A consumer
+/// at such an offset has missed nothing, and must be able to continue after a restore.
 pub(super) async fn lowest_served(
     client: &mut Client,
     earliest: Offset,
@@ -94,8 +95,8 @@ pub(super) async fn lowest_served(
     Ok(Offset(served))
 }
 
-/// About how many of these offsets were used, if restores have left gaps among them. A gap by the
-/// clock ends at a multiple of a million.
+/// Estimates how many of `offsets` consecutive offsets hold records, excluding the gaps left by
+/// restores. A clock-based gap ends at a multiple of one million.
 fn without_gap(offsets: i64) -> i64 {
     match offsets % OFFSET_GAP {
         used @ ..1_000_000_000 => used,
@@ -103,14 +104,15 @@ fn without_gap(offsets: i64) -> i64 {
     }
 }
 
-/// How many bytes `all` offsets have if `seen` of them have so many.
+/// Extrapolates the size of `all` offsets, given that `seen` offsets took `bytes`.
 fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
     let (seen, all) = (seen.max(1).unsigned_abs(), all.unsigned_abs());
     let total = u128::from(bytes) * u128::from(all) / u128::from(seen);
     u64::try_from(total).unwrap_or(u64::MAX)
 }
 
-/// Where the leader's own log begins. Releases that do not say it keep everything.
+/// Returns the start offset of the leader's first segment. Returns 0 for older releases, which lack
+/// this query and keep all records.
 pub(super) async fn local_start(client: &mut Client) -> Result<Offset, CliError> {
     match client.list_offsets(OffsetSpec::FirstSegment).await {
         Err(error) if error.error_code() == Some(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT) => {
@@ -120,12 +122,13 @@ pub(super) async fn local_start(client: &mut Client) -> Result<Offset, CliError>
     }
 }
 
-/// How much of its log the quorum keeps; `None` if it is too old to say it.
+/// Returns the quorum's cleanup policy, or `None` if its release cannot report it.
 pub(super) async fn policy(client: &mut Client) -> Result<Option<CleanupPolicy>, CliError> {
     settings(client, CleanupPolicy::set).await
 }
 
-/// The settings for conditions, unless they have their defaults.
+/// Returns the quorum's settings for conditional writes, or `None` if they are the defaults or
+/// unsupported.
 pub(super) async fn conditions(client: &mut Client) -> Result<Option<ConditionSettings>, CliError> {
     let found = settings(client, ConditionSettings::set).await?;
     Ok(found.filter(|found| *found != ConditionSettings::default()))
@@ -141,7 +144,7 @@ async fn settings<T: Default, E>(
     };
     let mut settings = T::default();
     for (name, value) in all {
-        // The log has other settings too.
+        // Skip the settings that do not belong to `T`.
         let _ = set(&mut settings, &name, Some(&value));
     }
     Ok(Some(settings))

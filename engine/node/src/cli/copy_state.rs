@@ -1,4 +1,5 @@
-//! The backup of a state machine: the leader's newest snapshot, and the log after it.
+//! Backs up a replicated state machine by copying the leader's newest snapshot and the log after
+//! it.
 
 use super::connect::unix_ms;
 use super::error::CliError;
@@ -12,7 +13,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Whether the log belongs to a state machine.
+/// Returns whether the log belongs to an embedded state machine.
 pub(super) async fn has_machine(client: &mut Client) -> Result<bool, CliError> {
     match client.log_settings().await {
         Err(ClientError::Unsupported { .. }) => Ok(false),
@@ -20,7 +21,7 @@ pub(super) async fn has_machine(client: &mut Client) -> Result<bool, CliError> {
     }
 }
 
-/// Writes the backup.
+/// Writes a backup of the state machine to `file`, discarding the partial backup if the copy fails.
 pub(super) async fn save_state(
     client: &mut Client,
     file: &Path,
@@ -63,7 +64,7 @@ fn incomplete() -> io::Error {
     io::Error::other("the leader has sent an incomplete backup. Save again")
 }
 
-/// Returns the end of the copied batches.
+/// Copies the snapshot and then the committed log into `backup`, and returns the end offset.
 async fn copy(
     client: &mut Client,
     plan: &FetchStateResponse,

@@ -1,4 +1,4 @@
-//! `quorate quorum describe`: what the leader says of the quorum.
+//! `quorate quorum describe`, which prints the leader's view of the quorum.
 
 use super::CliError;
 use super::args::{Addresses, DescribeArgs};
@@ -14,10 +14,11 @@ use quorate_wire::describe_quorum::{
 };
 use serde::Serialize;
 
-/// A voter fetches at least twice a second. One that is silent for so long counts as down.
+/// The time without a Fetch after which a voter is shown as down. A healthy voter fetches at least
+/// twice a second.
 const DOWN_AFTER_MS: i64 = 3_000;
 
-/// The quorum, as printed. Offsets are exclusive ends; -1 stands for "unknown".
+/// The output of `quorate quorum describe`. End offsets are exclusive, and -1 means unknown.
 #[derive(Debug, Serialize)]
 struct Quorum {
     leader_id: NodeId,
@@ -25,7 +26,7 @@ struct Quorum {
     high_watermark: i64,
     voters: Vec<Replica>,
     observers: Vec<Replica>,
-    /// The voters at the end of a reassignment.
+    /// The target voter set of the ongoing reassignment, or empty if there is none.
     target_voters: Vec<Target>,
     #[serde(skip)]
     targets: Vec<TargetInfo>,
@@ -38,27 +39,28 @@ struct Target {
     id: NodeId,
     directory_id: Option<String>,
     log_end_offset: i64,
-    /// In ms since 1970.
+    /// The time at which the node was last caught up, in milliseconds since the Unix epoch.
     last_caught_up_timestamp: i64,
-    /// `silent`, `lagging` or `unsupported`; null if nothing keeps it from being a voter.
+    /// The reason why the node cannot become a voter yet (`silent`, `lagging` or `unsupported`), if
+    /// any.
     waits_for: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize)]
 struct Replica {
     id: NodeId,
-    /// As in `meta.properties`; null if the leader does not know it.
+    /// The replica's directory ID from `meta.properties`, or null if the leader does not know it.
     directory_id: Option<String>,
     log_end_offset: i64,
-    /// Records behind the leader's log end.
+    /// The number of records by which the replica trails the leader.
     lag: i64,
-    /// In ms since 1970.
+    /// The time of the replica's last Fetch, in milliseconds since the Unix epoch.
     last_fetch_timestamp: i64,
-    /// In ms since 1970.
+    /// The time at which the replica was last caught up, in milliseconds since the Unix epoch.
     last_caught_up_timestamp: i64,
 }
 
-/// Asks and prints.
+/// Sends DescribeQuorum to the leader and prints the response as a table or JSON.
 pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
     let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let options = options(&args.bootstrap.quorum.topic);
@@ -108,7 +110,7 @@ impl Quorum {
             ),
         ];
         let leads = |replica: &Replica| replica.id == self.leader_id;
-        // The leader's own row has the time of its clock, by which it has noted the Fetches.
+        // Fetch times come from the leader's clock, so compare them with the time in its own row.
         let leader = self.voters.iter().find(|voter| leads(voter));
         let leader_ms = leader.map_or(now_ms, |leader| leader.last_fetch_timestamp);
         let silent_since_ms = leader_ms.saturating_sub(DOWN_AFTER_MS).max(0);
@@ -186,7 +188,7 @@ fn shown(id: DirectoryId) -> Option<String> {
     id.is_defined().then(|| quorate_config::uuid::encode(id.0))
 }
 
-/// The log end of the leader, which is one of its own voters.
+/// Returns the leader's log end offset from its entry in the voter list, if known.
 fn leader_end(partition: &DescribeQuorumPartitionResponse) -> Option<i64> {
     let mut voters = partition.current_voters.iter();
     let leader = voters.find(|voter| voter.replica_id == partition.leader_id)?;

@@ -1,5 +1,5 @@
-//! What a system has about a program beside the program: completions and manual pages. Both are
-//! made from the help texts, so they never say anything else.
+//! Generates shell completions and manual pages from the clap definitions, so that they always
+//! match `--help`.
 
 use super::CliError;
 use super::args::Cli;
@@ -9,14 +9,14 @@ use std::path::Path;
 
 const NAME: &str = "quorate";
 
-/// Prints a shell's script.
+/// Prints the completion script for `shell`.
 pub(super) fn completions(shell: clap_complete::Shell) -> Result<(), CliError> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), NAME, &mut script);
     print(&script)
 }
 
-/// Prints the page of the program, or writes all pages into a directory.
+/// Prints the main manual page, or writes all pages to `dir` if it is given.
 pub(super) fn man(dir: Option<&Path>) -> Result<(), CliError> {
     match dir {
         Some(dir) => {
@@ -50,7 +50,7 @@ mod tests {
         fn check(command: &clap::Command, name: &str, dir: &Path) {
             let page = fs::read_to_string(dir.join(format!("{name}.1"))).expect(name);
             if let Some(help) = command.get_after_help() {
-                // The page escapes hyphens and quotes: the first word of each line is enough.
+                // The page escapes hyphens and quotes, so check only the first word.
                 let first = help.to_string().lines().next().unwrap().replace('-', "\\-");
                 let word = first.split(' ').next().unwrap().to_owned();
                 assert!(page.contains(&word), "{name}: {word}");

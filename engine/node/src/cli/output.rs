@@ -1,4 +1,4 @@
-//! Standard output as a value that can fail. `println!` would panic when the reader is gone.
+//! Fallible writes to standard output, used because `println!` panics on a closed pipe.
 
 use super::CliError;
 use serde::ser::SerializeMap;
@@ -18,12 +18,12 @@ impl Output {
         }
     }
 
-    /// Adds a line.
+    /// Writes `line` followed by a newline.
     pub(super) fn line(&mut self, line: impl std::fmt::Display) -> io::Result<()> {
         writeln!(self.out, "{line}")
     }
 
-    /// Adds a line of users' bytes. They are escaped for a terminal only.
+    /// Writes user-supplied bytes as one line, escaping them if the output is a terminal.
     pub(super) fn bytes_line(&mut self, parts: &[&[u8]]) -> io::Result<()> {
         if !self.is_terminal {
             parts.iter().try_for_each(|part| self.out.write_all(part))?;
@@ -40,7 +40,7 @@ impl Output {
         writeln!(self.out)
     }
 
-    /// Adds exactly these bytes. A terminal gets them as escaped lines.
+    /// Writes `value` verbatim, or as escaped lines if the output is a terminal.
     pub(super) fn value(&mut self, value: &[u8]) -> io::Result<()> {
         if !self.is_terminal {
             return self.out.write_all(value);
@@ -51,19 +51,19 @@ impl Output {
             .try_for_each(|line| self.bytes_line(&[line]))
     }
 
-    /// Adds a value as one line of JSON.
+    /// Writes `value` as one line of JSON.
     pub(super) fn json(&mut self, value: &impl serde::Serialize) -> io::Result<()> {
         serde_json::to_writer(&mut self.out, value).map_err(io::Error::from)?;
         writeln!(self.out)
     }
 
-    /// Shows what was added.
+    /// Flushes the buffer to standard output.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }
 }
 
-/// The bytes as text, with escaped control characters.
+/// Converts bytes to text that is safe to print, escaping all control characters except tabs.
 pub(super) fn printable(bytes: &[u8]) -> String {
     let mut text = String::new();
     for c in String::from_utf8_lossy(bytes).chars() {
@@ -76,7 +76,8 @@ pub(super) fn printable(bytes: &[u8]) -> String {
     text
 }
 
-/// Bytes that are no UTF-8 stand in hexadecimal, under the name with `_hex`.
+/// Serializes `bytes` as a string under `name`, or as hexadecimal under `<name>_hex` if they are
+/// not valid UTF-8.
 pub(super) fn serialize_bytes<M: SerializeMap>(
     map: &mut M,
     name: &str,
@@ -95,7 +96,7 @@ pub(super) fn serialize_bytes<M: SerializeMap>(
     }
 }
 
-/// Prints some lines at once.
+/// Prints `lines` to standard output and flushes it.
 pub(super) fn print_lines(lines: &[String]) -> Result<(), CliError> {
     let mut out = Output::new();
     lines.iter().try_for_each(|line| out.line(line))?;

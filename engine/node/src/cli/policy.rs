@@ -1,4 +1,4 @@
-//! `quorate quorum policy`: shows and changes how much of its log a quorum keeps.
+//! `quorate quorum policy`, which shows and changes log settings such as the cleanup policy.
 
 use super::CliError;
 use super::args::PolicyArgs;

@@ -1,6 +1,8 @@
 //! `quorate user`, `quorate acl`, `quorate security` and `quorate certs`.
 //!
-//! A change goes to one file, to the log, or to the files of all nodes.
+//! A change to users or ACL rules has one of three destinations. With `--file`, it edits that local
+//! file. If the quorum stores them in its log, the leader commits the change (`log`). Otherwise the
+//! command updates the files of every node (`files`).
 
 mod copy;
 mod files;
@@ -33,10 +35,10 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::Path;
 
-/// Rules in one request to the log.
+/// The maximum number of ACL rules per request when they are stored in the log.
 const RULES_AT_ONCE: usize = 1_000;
 
-/// `quorate user`
+/// Runs `quorate user`, which adds, removes or lists SCRAM users.
 pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
     let mut request = AlterUserScramCredentialsRequest::default();
     match command {
@@ -112,7 +114,7 @@ fn change_user(
     log::change(bootstrap, commit)
 }
 
-/// `quorate acl`
+/// Runs `quorate acl`, which adds, removes or lists ACL rules.
 pub(super) fn acl(command: &AclCommand) -> Result<(), CliError> {
     match command {
         AclCommand::Add(args) => change_rules(args, true),
@@ -194,7 +196,7 @@ fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
     log::change(bootstrap, commit)
 }
 
-/// `quorate certs`
+/// Runs `quorate certs`, which issues node and client certificates and creates a CA if necessary.
 pub(super) fn certs(args: &CertsArgs) -> Result<(), CliError> {
     let authority = Authority::open(&args.dir, unix_s())?;
     let mut lines = vec![format!(
@@ -213,7 +215,7 @@ pub(super) fn certs(args: &CertsArgs) -> Result<(), CliError> {
     print_lines(&lines)
 }
 
-/// One line of standard input. A terminal does not show it.
+/// Reads a password from one line of standard input, with echo disabled on a terminal.
 fn read_password() -> Result<String, CliError> {
     let input = io::stdin();
     let shown = input.is_terminal().then(|| tcgetattr(&input)).transpose();

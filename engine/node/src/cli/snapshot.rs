@@ -1,4 +1,8 @@
-//! `quorate snapshot`: saves all committed records of a quorum in a file, and says what one holds.
+//! `quorate snapshot save` and `inspect`, which back up a running quorum and describe a backup.
+//!
+//! A backup is read through the client API while the quorum keeps running. Besides the committed
+//! records, it holds the voters, log settings, consumer group offsets, users and ACL rules. The
+//! finished file is read back and verified.
 
 use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
@@ -26,17 +30,17 @@ use std::fs::{self, File, TryLockError};
 use std::path::Path;
 use std::sync::Arc;
 
-/// How often a copy begins, if retention removes records before they are read or the policy
-/// changes.
+/// The maximum number of backup attempts. A backup restarts if retention removes unread records or
+/// the cleanup policy changes.
 const ATTEMPTS: u32 = 3;
 
-/// Writes the backup, reads it again and says what it holds.
+/// Writes a backup, verifies it by reading it back, and prints a summary.
 pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
-    // A symbolic link stays one.
+    // Write to the target of a symbolic link instead of replacing the link.
     let file = fs::canonicalize(&args.file).unwrap_or_else(|_| args.file.clone());
     let mut lock_path = file.clone().into_os_string();
     lock_path.push(".lock");
-    // Where no lock can be made, the backup fails with its own message, or goes on without one.
+    // If the lock file cannot be created, continue without it. The backup reports its own errors.
     let lock = File::create(&lock_path).ok();
     if let Some(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
         return Err(Failure::Refused(format!(
@@ -56,12 +60,13 @@ pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
     Ok(show(&args.file, false, false)?)
 }
 
-/// Says what a snapshot file holds.
+/// Verifies a snapshot file and prints a summary.
 pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
     show(&args.file, args.json, args.progress)
 }
 
-/// As [`write_once`], with several attempts.
+/// Writes the backup in up to [`ATTEMPTS`] attempts. Returns false if the cleanup policy changed
+/// during the last one.
 async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, CliError> {
     let (Addresses(bootstrap), kind) = &args.bootstrap.addresses()?;
     let options = options(&args.bootstrap.quorum.topic);
@@ -85,7 +90,8 @@ async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, Cli
     }
 }
 
-/// Whether the backup is written. It is not if the policy has changed meanwhile.
+/// Makes one backup attempt. Returns false, without a backup, if the cleanup policy changed during
+/// the copy.
 async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result<bool, CliError> {
     let cluster_id = client.describe_cluster().await?.cluster_id;
     let policy = policy(client).await?;
@@ -101,7 +107,7 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     client.list_offsets(OffsetSpec::Latest).await?;
     let quorum = client.describe_quorum().await?;
     let voters = voters(&quorum, policy);
-    // Before the records, so that no offset is after their end.
+    // Read the group offsets first, so that none points past the end of the copied records.
     let groups = groups(client).await?;
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
@@ -112,7 +118,8 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     let (state, now_ms) = ((state, None), unix_ms());
     let mut backup =
         Backup::begin_with(&FileDisk, file, served, &cluster_id, voters, state, now_ms)?;
-    // Control records and the gap of a restore may follow the last record. Their offsets are used.
+    // Control records or a restore gap may follow the last record, and their offsets must not be
+    // reused.
     let mut used = start;
     for partition in quorum.topics.iter().flat_map(|topic| &topic.partitions) {
         backup.know_epoch(partition.leader_epoch);
@@ -131,7 +138,8 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     }
 }
 
-/// The users and rules of the log. Without the right to read them, a mark takes their place.
+/// Fetches the users and ACL rules stored in the log. Without permission to read them, returns
+/// tables that are marked as withheld.
 async fn access(client: &mut Client) -> Result<Option<Arc<AccessTables>>, CliError> {
     let mut request = status_request();
     let mut status = client.access_status(request.clone()).await?;
@@ -151,7 +159,8 @@ async fn access(client: &mut Client) -> Result<Option<Arc<AccessTables>>, CliErr
     Ok(tables_for_backup(&status)?.map(Arc::new))
 }
 
-/// The offsets of consumer groups. Older releases have none.
+/// Fetches the committed offsets of all consumer groups. The result is empty for releases without
+/// groups.
 async fn groups(client: &mut Client) -> Result<GroupOffsets, CliError> {
     let mut groups = GroupOffsets::default();
     let committed = match client.committed_offsets().await {
@@ -170,7 +179,7 @@ async fn groups(client: &mut Client) -> Result<GroupOffsets, CliError> {
     Ok(groups)
 }
 
-/// The voters as the leader describes them.
+/// Converts a DescribeQuorum response into the voter set stored in a backup.
 fn voters(quorum: &DescribeQuorumResponse, policy: Option<CleanupPolicy>) -> LoggedVoters {
     let partitions = quorum.topics.iter().flat_map(|topic| &topic.partitions);
     let listeners = |node: &DescribeQuorumNode| {
@@ -236,14 +245,14 @@ fn show(path: &Path, as_json: bool, always: bool) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
-/// What a snapshot file holds, as one object.
+/// The summary of a snapshot file, printed as text or JSON.
 #[derive(Serialize)]
 struct Shown<'a> {
     cluster_id: Option<&'a str>,
-    /// Exclusive.
+    /// The exclusive end offset of the snapshot.
     end_offset: i64,
     epoch: i32,
-    /// `None`: the offsets are not those of the log.
+    /// The first readable offset, or `None` if the file does not preserve the log's offsets.
     start_offset: Option<i64>,
     made_ms: Option<i64>,
     records: u64,
@@ -251,7 +260,8 @@ struct Shown<'a> {
     bytes: u64,
     voters: Vec<ShownVoter>,
     settings: BTreeMap<&'static str, String>,
-    /// The quorum kept them in files, or the backup was saved without the right to read them.
+    /// Whether users and ACL rules are missing, because the quorum kept them in files or the backup
+    /// lacked permission to read them.
     lacks_users: bool,
     users: Vec<String>,
     rules: usize,

@@ -1,7 +1,9 @@
-//! `quorate start`: turns flags, variables and a file into one configuration, and runs the node.
+//! `quorate start`, which merges flags, environment variables and a file into one configuration,
+//! and runs the node.
 //!
-//! A flag stands for keys. If another source gives such a key a different value, the command is
-//! refused: the losing value may be the one that asks for encryption.
+//! Each flag is shorthand for configuration keys. If another source gives such a key a different
+//! value, the command fails instead of choosing one, because the overridden value might be the one
+//! that enables encryption.
 
 use super::args::StartArgs;
 use super::error::Failure;
@@ -15,7 +17,7 @@ use quorate_host::run_node;
 use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, absolute};
 
-/// Stands for the whole command line in messages.
+/// The name by which error messages refer to the command line as a configuration source.
 const COMMAND: &str = "the command";
 
 const CLIENT_PORT: u16 = 9092;
@@ -84,7 +86,7 @@ pub(super) fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
     Ok(config)
 }
 
-/// The keys so far.
+/// The configuration being assembled, with the source of each key.
 struct Keys(Sources);
 
 impl Keys {
@@ -110,7 +112,8 @@ impl Keys {
         Ok(())
     }
 
-    /// Returns the id, unless the checks of all keys will refuse it.
+    /// Applies `--id` and returns the node ID. Returns `None` for a malformed ID, which later
+    /// validation reports.
     fn set_id(&mut self, flag: Option<NodeId>) -> Result<Option<NodeId>, String> {
         if let Some(id) = flag {
             self.set_flag("--id", &keys::NODE_ID, &id.to_string())?;
@@ -140,14 +143,14 @@ impl Keys {
         self.set_flag("--dir", key, text)
     }
 
-    /// Returns this node's address in the list of voters.
+    /// Applies `--voters` or `--join`, and returns this node's address in the voter list, if any.
     fn set_quorum(
         &mut self,
         args: &StartArgs,
         id: Option<NodeId>,
     ) -> Result<Option<Endpoint>, String> {
         if let Some(others) = &args.join {
-            // The list of the voters can serve here as it is.
+            // Strip any `ID@` prefixes, so that a `--voters` list is also valid for `--join`.
             let addresses = others.split(',').filter_map(|one| one.rsplit('@').next());
             let addresses = Vec::from_iter(addresses).join(",");
             parse_remotes(&addresses).map_err(|fault| format!("--join is wrong: {fault}"))?;
@@ -203,7 +206,7 @@ impl Keys {
         }
         let listeners = format!("CLIENT://{clients},CONTROLLER://{peers}");
         self.set_flag("--listen", &keys::LISTENERS, &listeners)?;
-        // Others reach this node under its listed name, whatever interfaces it listens on.
+        // Advertise the name from the voter list, regardless of the interfaces that the node binds.
         let named = own
             .clone()
             .or(Some(peers).filter(|peers| !is_wildcard(peers)));
@@ -215,7 +218,7 @@ impl Keys {
         self.add_advertised(advertised.into_iter().flatten())
     }
 
-    /// Adds the entries of those listeners that `advertised.listeners` leaves out.
+    /// Appends `entries` to `advertised.listeners`, skipping listeners that it already names.
     fn add_advertised(&mut self, entries: impl Iterator<Item = String>) -> Result<(), String> {
         let (given, source) = self.0.get(&keys::ADVERTISED_LISTENERS)?.unzip();
         let name = |entry: &str| {

@@ -1,4 +1,4 @@
-//! `quorate tail`: committed records, to the end or beyond it.
+//! `quorate tail`, which prints the committed records and optionally follows new ones.
 
 use super::CliError;
 use super::args::{Addresses, TailArgs};
@@ -14,12 +14,12 @@ use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::io;
 
-/// How long the leader may hold a response without records. A hung one is noticed only after it.
+/// The maximum wait of a Fetch. A hung leader cannot be detected sooner than this.
 const WAIT_MS: i32 = 500;
-/// Records in each response.
+/// The maximum number of record bytes per Fetch response.
 const BYTES_MAX: i32 = 1 << 20;
 
-/// Prints from where the arguments say.
+/// Prints committed records, starting at `--from` or at the beginning of the log.
 pub(super) fn run(args: TailArgs) -> Result<(), CliError> {
     run_on_quorum(async |search| tail(&args, search).await)
 }
@@ -50,8 +50,8 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
             next = printer.print_batches(next, &fetched.records, &mut decompressor)?;
             printer.out.flush()?;
         }
-        // A snapshot lacks the records that later ones replace, tombstones too. Those later ones
-        // may stand after `end`, unless all records came from segments.
+        // A snapshot omits superseded records, including tombstones, and their replacements may lie
+        // beyond `end`. So keep reading unless this pass was served entirely from segments.
         let start = local_start(&mut client).await?;
         if start <= from && leader.as_ref() == client.leader_address() {
             return Ok(());
@@ -63,7 +63,7 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
     }
 }
 
-/// The next records. Who follows waits for a leader as long as it takes.
+/// Fetches records at `from`. With `follow`, retries indefinitely while there is no leader.
 async fn fetch(client: &mut Client, from: Offset, follow: bool) -> Result<FetchResult, CliError> {
     loop {
         match client.fetch(from, WAIT_MS, BYTES_MAX).await {
@@ -82,7 +82,7 @@ struct Printer {
 }
 
 impl Printer {
-    /// Prints the records of `bytes` from `from` on; returns the offset behind the last batch.
+    /// Prints the records in `bytes` at or after `from`, and returns the next offset to fetch.
     fn print_batches(
         &mut self,
         from: Offset,
@@ -119,8 +119,8 @@ impl Printer {
     }
 }
 
-/// `offset: value` or `offset: key = value`. Control characters are escaped: whoever wrote the
-/// record is not to write to this terminal.
+/// Formats a record as `offset: value` or `offset: key = value`. Control characters are escaped, so
+/// that a producer cannot inject terminal sequences.
 fn text(record: &Record<'_>) -> String {
     let value = record.value.map_or("(no value)".into(), printable);
     match record.key {
@@ -129,9 +129,10 @@ fn text(record: &Record<'_>) -> String {
     }
 }
 
-/// A record as JSON: `offset`, `timestamp`, `key`, `value`, `headers`. Bytes that are no UTF-8
-/// stand in hexadecimal under the name with `_hex`. A value that is shown as a record of Kafka's
-/// metadata is under `metadata` instead.
+/// The JSON form of a record, with `offset`, `timestamp`, `key`, `value` and `headers`.
+///
+/// Non-UTF-8 bytes are hex-encoded in a field with the suffix `_hex`. A decoded Kafka metadata
+/// record appears as `metadata` instead of `value`.
 struct JsonRecord<'a> {
     record: &'a Record<'a>,
     metadata: Option<MetadataRecord>,

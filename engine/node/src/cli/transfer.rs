@@ -1,4 +1,4 @@
-//! `quorate quorum transfer`: has the leader hand over to another voter.
+//! `quorate quorum transfer`, which transfers leadership to another voter.
 
 use super::CliError;
 use super::args::{Addresses, TransferArgs};
@@ -7,7 +7,7 @@ use super::output::Output;
 use quorate_client::{Client, ClientError};
 use quorate_raft::{ErrorCode, NodeId};
 
-/// Orders the hand-over and says who leads then.
+/// Requests the leadership transfer and prints the new leader.
 pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
     let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let (leader, epoch) = run_on_quorum(async |search| {
@@ -18,9 +18,9 @@ pub(super) fn run(args: &TransferArgs) -> Result<(), CliError> {
             search,
         )
         .await?;
-        // Only controller listeners take the order.
+        // Only controller listeners accept this request.
         client.switch_to_controllers().await?;
-        // A replaced leader can neither hand over nor tell the result.
+        // A deposed leader can neither transfer leadership nor report the outcome.
         client.confirm_leader().await?;
         let ordered = client.end_epoch(args.to).await;
         ordered.map_err(|error| refusal(error, args.to))?;
@@ -44,7 +44,7 @@ async fn leader_of(client: &mut Client) -> Result<(NodeId, i32), CliError> {
     Ok((partition.leader_id, partition.leader_epoch.0))
 }
 
-/// In the operator's words what the leader says by a code.
+/// Translates the error code of a rejected leadership transfer into a descriptive error.
 fn refusal(error: ClientError, to: NodeId) -> CliError {
     match error.error_code() {
         Some(ErrorCode::INVALID_VOTER_KEY) => CliError::NotAVoter { id: to },

@@ -8,10 +8,11 @@ use super::output::Output;
 use quorate_client::{Client, QuorumInfo, ReassignmentWatch, TargetInfo, TargetWait, listed};
 use std::time::Duration;
 
-/// How often a command that waits looks at the quorum.
+/// The interval at which a waiting command polls the quorum.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs `work` with a client, then prints the voters.
+/// Runs `work` with a client connected to the leader. If `work` times out, the error warns that the
+/// change may still have been applied.
 pub(super) fn change(
     bootstrap: &Bootstrap,
     work: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
@@ -78,7 +79,7 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
     })
 }
 
-/// Nothing else runs on this thread.
+/// Sleeps for one polling interval. Blocking is safe, because nothing else runs on this thread.
 #[allow(clippy::disallowed_methods)]
 pub(super) fn pause() {
     std::thread::sleep(POLL_INTERVAL);
@@ -104,7 +105,7 @@ fn voters(info: &QuorumInfo) -> String {
     )
 }
 
-/// How far a reassignment is, and what it waits for.
+/// Formats the progress of a reassignment, with one line for each node that it is waiting for.
 fn steps(info: &QuorumInfo) -> Vec<String> {
     let targets = &info.target_voters;
     if targets.is_empty() {
@@ -115,7 +116,7 @@ fn steps(info: &QuorumInfo) -> Vec<String> {
     lines
 }
 
-/// Where a reassignment leads.
+/// Formats the target voter set of a reassignment.
 pub(super) fn moving_to(targets: &[TargetInfo]) -> String {
     format!(
         "moving to {}",
@@ -123,7 +124,7 @@ pub(super) fn moving_to(targets: &[TargetInfo]) -> String {
     )
 }
 
-/// What keeps a node from being a voter, if anything does.
+/// Describes why `target` cannot become a voter yet, or returns `None` if nothing blocks it.
 pub(super) fn wait(target: &TargetInfo) -> Option<String> {
     let id = target.id;
     Some(match target.waits_for? {

@@ -1,17 +1,17 @@
-//! A thread of a test that goes on until it is told to stop, at the latest when the test ends.
+//! A background thread that runs until its test stops it or ends.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
-/// The thread. Dropped, it is told to stop but not waited for.
+/// A handle to a background thread. Dropping it asks the thread to stop, but does not join it.
 pub struct Background<T> {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<T>>,
 }
 
 impl<T: Send + 'static> Background<T> {
-    /// Starts `run`, which ends soon after its argument becomes true.
+    /// Spawns a thread that calls `run`, which must return soon after its flag becomes true.
     pub fn start(run: impl FnOnce(&AtomicBool) -> T + Send + 'static) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let until = Arc::clone(&stop);
@@ -19,15 +19,12 @@ impl<T: Send + 'static> Background<T> {
         Self { stop, thread }
     }
 
-    /// Tells it to stop.
+    /// Asks the thread to stop.
     pub fn stop(&self) {
         self.stop.store(true, Ordering::Release);
     }
 
-    /// Waits until it has ended. What it came to.
-    ///
-    /// # Panics
-    /// If it panicked; its own message stands above.
+    /// Waits for the thread to finish and returns its result. Panics if the thread panicked.
     pub fn join(mut self) -> T {
         let thread = self.thread.take().expect("joined once");
         thread.join().expect("a background thread of the test")

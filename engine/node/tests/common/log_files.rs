@@ -1,11 +1,11 @@
-//! The segment files of stopped nodes, read without the program's own code: just enough of the
-//! record batch's header (magic 2) to walk from one to the next.
+//! A reader for segment files that is independent of the code under test. It parses just enough of
+//! each batch header (magic 2) to find the next batch.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Base offset (8), batch length (4), leader epoch (4), magic (1), CRC (4), attributes (2), last
-/// offset delta (4), and 34 more.
+/// The size of a batch header: base offset (8), batch length (4), leader epoch (4), magic (1), CRC
+/// (4), attributes (2), last offset delta (4), and 34 further bytes.
 const HEADER_BYTES: usize = 61;
 
 struct Batch<'a> {
@@ -14,7 +14,7 @@ struct Batch<'a> {
     bytes: &'a [u8],
 }
 
-/// The batch at the start of `bytes`; `None` at the zeros behind the last one, or at a cut one.
+/// Parses the batch at the start of `bytes`. Returns `None` for zero padding or a truncated batch.
 fn first_batch(bytes: &[u8]) -> Option<Batch<'_>> {
     let header = bytes.get(..HEADER_BYTES)?;
     let i32_at = |at: usize| i32::from_be_bytes(header[at..at + 4].try_into().expect("4 bytes"));
@@ -31,10 +31,10 @@ fn first_batch(bytes: &[u8]) -> Option<Batch<'_>> {
     })
 }
 
-/// The bytes of all batches below `end_offset`, of all segments in order.
+/// Returns the concatenated bytes of all batches below `end_offset`.
 ///
 /// # Panics
-/// If offsets have a gap, or the log ends before `end_offset`.
+/// Panics if the offsets have a gap or the log ends before `end_offset`.
 pub fn committed_bytes(log_dir: &Path, end_offset: i64) -> Vec<u8> {
     let mut committed = Vec::new();
     let mut next_offset = 0;
@@ -57,7 +57,7 @@ pub fn committed_bytes(log_dir: &Path, end_offset: i64) -> Vec<u8> {
     committed
 }
 
-/// Whether a segment ends with its last batch. That of a running node has zeros behind it.
+/// Returns whether a segment ends with its last batch, instead of with preallocated space.
 pub fn is_cut(segment: &Path) -> bool {
     let file = fs::read(segment).expect("a segment to read");
     let mut rest = &file[..];
@@ -79,10 +79,7 @@ fn segments(log_dir: &Path) -> Vec<String> {
     names
 }
 
-/// Copies all files of a directory, which has no others in it.
-///
-/// # Panics
-/// Unless the copy succeeds.
+/// Copies all files of a directory, which must have no subdirectories.
 pub fn copy_files(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("a directory") {
@@ -92,10 +89,7 @@ pub fn copy_files(from: &Path, to: &Path) {
     }
 }
 
-/// Compares the logs of stopped nodes, by their directories.
-///
-/// # Panics
-/// Unless they are the same byte for byte below `end_offset`.
+/// Asserts that the logs in these directories are identical, byte for byte, below `end_offset`.
 pub fn assert_same_logs(log_dirs: &[PathBuf], end_offset: i64) {
     let (first, others) = log_dirs.split_first().expect("logs");
     let expected = committed_bytes(first, end_offset);
@@ -116,7 +110,7 @@ pub fn assert_same_logs(log_dirs: &[PathBuf], end_offset: i64) {
     }
 }
 
-/// Base offset of the batch that holds byte `position`.
+/// Returns the base offset of the batch that contains the byte at `position`.
 fn offset_at(mut log: &[u8], mut position: usize) -> Option<i64> {
     loop {
         let batch = first_batch(log)?;

@@ -9,7 +9,7 @@ use std::process::Command;
 pub struct Mounted(pub PathBuf);
 
 impl Mounted {
-    /// Mounts one of `kind` at a new directory in `parent`. Needs root.
+    /// Mounts a file system of type `kind` at a new directory in `parent`. This needs root.
     pub fn new(kind: &str, options: &str, parent: &Path) -> Result<Self, String> {
         let at = parent.join(format!("on-{kind}"));
         fs::create_dir(&at).map_err(|error| error.to_string())?;
@@ -18,7 +18,7 @@ impl Mounted {
         succeeds(mount.arg(&at)).map(|_| Self(at))
     }
 
-    /// An overlay as a container has it, with further `options`.
+    /// Mounts an overlay file system like that of a container, with additional mount `options`.
     pub fn overlay(options: &str, parent: &Path) -> Result<Self, String> {
         for layer in ["lower", "upper", "work"] {
             fs::create_dir(parent.join(layer)).map_err(|error| error.to_string())?;
@@ -31,7 +31,7 @@ impl Mounted {
 
 impl Drop for Mounted {
     fn drop(&mut self) {
-        // Lazily: the kernel may still hold files of a ring that has just ended.
+        // Unmount lazily, because the kernel closes a ring's files shortly after its process exits.
         let _ = succeeds(Command::new("umount").arg("-l").arg(&self.0));
     }
 }

@@ -1,5 +1,5 @@
-//! What a host takes from processes under test: system calls, by seccomp filters as container
-//! run-times set them, locked memory, and the size of files.
+//! Restrictions that a host can place on a node: seccomp filters like those of container runtimes,
+//! and limits on locked memory and file size.
 
 #![allow(unsafe_code)] // set between fork and exec
 
@@ -7,20 +7,20 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// The three calls of io_uring.
+/// The system calls of io_uring.
 pub const IO_URING: [libc::c_long; 3] = [
     libc::SYS_io_uring_setup,
     libc::SYS_io_uring_enter,
     libc::SYS_io_uring_register,
 ];
 
-/// Which system calls fail, and how.
+/// A seccomp filter that denies selected system calls.
 #[derive(Clone, Debug)]
 pub struct Filter {
     program: Vec<libc::sock_filter>,
 }
 
-/// `skip`: how many statements are left out if a comparison fails.
+/// Builds a BPF instruction. A failed comparison jumps over `skip` instructions.
 fn statement(code: u32, skip: u8, k: u32) -> libc::sock_filter {
     libc::sock_filter {
         code: code as u16,
@@ -31,13 +31,14 @@ fn statement(code: u32, skip: u8, k: u32) -> libc::sock_filter {
 }
 
 impl Filter {
-    /// Answers `errno` to `calls` and lets all others through.
+    /// Creates a filter that fails `calls` with `errno` and allows all other system calls.
     pub fn forbid(calls: &[libc::c_long], errno: i32) -> Self {
         let refused = libc::SECCOMP_RET_ERRNO | errno as u32;
         Self::new(calls, refused, libc::SECCOMP_RET_ALLOW)
     }
 
-    /// Lets `calls` through. Any other call ends the process, so no fallback can hide it.
+    /// Creates a filter that allows only `calls`. Any other system call kills the process, so that
+    /// no fallback can hide it.
     pub fn kill_unless(calls: &[libc::c_long]) -> Self {
         Self::new(
             calls,
@@ -46,9 +47,9 @@ impl Filter {
         )
     }
 
-    /// Answers `errno` to `call` if its first argument is `least` or more.
+    /// Creates a filter that fails `call` with `errno` if its first argument is `least` or more.
     pub fn forbid_from(call: libc::c_long, least: u32, errno: i32) -> Self {
-        /// Where the lower half of the first argument is, in bytes.
+        /// The byte offset of the first argument's lower half in `seccomp_data`.
         const FIRST_ARGUMENT: u32 = 16;
         let load = libc::BPF_LD | libc::BPF_W | libc::BPF_ABS;
         let program = vec![
@@ -67,8 +68,8 @@ impl Filter {
     }
 
     fn new(calls: &[libc::c_long], to_them: u32, to_others: u32) -> Self {
-        // The call's number is the first word of what a filter sees. Each call has its own return,
-        // since a jump reaches 255 statements only.
+        // The system call number is the first word of `seccomp_data`. Each call has its own return
+        // instruction, because a jump can skip only 255 instructions.
         let mut program = vec![statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0)];
         for call in calls {
             let jump = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
@@ -79,7 +80,7 @@ impl Filter {
         Self { program }
     }
 
-    /// Sets it for what `command` executes, and for all children of that.
+    /// Applies the filter to the process that `command` spawns, and to its descendants.
     pub fn apply_to(&self, command: &mut Command) {
         let filter = self.clone();
         // SAFETY: between fork and exec only system calls are made: no allocation, no lock.
@@ -89,7 +90,7 @@ impl Filter {
     fn install(&self) -> io::Result<()> {
         let filter = libc::sock_fprog {
             len: self.program.len() as u16,
-            // The kernel only reads it.
+            // The kernel does not write through this pointer.
             filter: self.program.as_ptr().cast_mut(),
         };
         // SAFETY: takes no pointers.
@@ -109,12 +110,12 @@ impl Filter {
     }
 }
 
-/// Lets what `command` executes lock at most `bytes` of memory.
+/// Limits the locked memory of the process that `command` spawns.
 pub fn limit_locked_memory(command: &mut Command, bytes: u64) {
     limit(command, rustix::process::Resource::Memlock, bytes);
 }
 
-/// Lets what `command` executes write to the first `bytes` of a file only.
+/// Limits the size of the files that the process of `command` may write.
 pub fn limit_file_size(command: &mut Command, bytes: u64) {
     limit(command, rustix::process::Resource::Fsize, bytes);
 }

@@ -1,22 +1,22 @@
-//! Tests that cannot run on this host, and why.
+//! Lets a test report at run time that this host lacks one of its prerequisites.
 
 use super::TestResult;
 use std::cell::RefCell;
 
 thread_local! {
-    /// What the test on this thread lacks.
+    /// The prerequisite that the test on this thread has reported as missing.
     static MISSING: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// The test lacks `what` and returns this result at once. It counts as ignored.
+/// Marks the current test as ignored because `what` is missing. The test must return this result.
 ///
-/// Only tests of `tests/host` may call this: others would count as passed.
+/// Only tests in `tests/host` may call this, because any other test would be reported as passed.
 pub fn skip(what: &str) -> TestResult {
     MISSING.set(Some(what.to_owned()));
     Ok(())
 }
 
-/// What the last test on this thread lacked, if anything.
+/// Takes the missing prerequisite that the last test on this thread reported, if any.
 pub fn missing() -> Option<String> {
     MISSING.take()
 }

@@ -1,4 +1,5 @@
-//! A peer that means harm, or nothing: bytes over a socket, and what they do to a process.
+//! A client that sends arbitrary bytes to a node under test, and helpers that measure the node's
+//! resource usage.
 
 use super::{Deadline, Door, Socket, pause};
 use bytes::Bytes;
@@ -8,47 +9,40 @@ use std::fs;
 use std::io::{self, Read};
 use std::time::Duration;
 
-/// A response, or the end of a connection, takes no longer.
+/// The socket timeout. It is short, so that an idle timeout of the node does not pass for a
+/// rejection.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// One connection.
+/// A connection that can send malformed requests.
 pub struct Stranger {
     socket: Socket,
 }
 
 impl Stranger {
-    /// Connects.
-    ///
-    /// # Panics
-    /// If there is nobody.
+    /// Connects to a listener. Panics if the connection fails.
     pub fn connect(door: impl Into<Door>) -> Self {
         let door = door.into();
         Self::try_connect(&door).unwrap_or_else(|error| panic!("{}: {error}", door.address))
     }
 
-    /// Connects, if somebody is there and has room.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Connects to a listener, or returns the error of the socket or the handshake.
     pub fn try_connect(door: impl Into<Door>) -> io::Result<Self> {
         let socket = Socket::connect(&door.into(), LIMIT)?;
         Ok(Self { socket })
     }
 
-    /// Sends bytes; a connection that the other side has ended is no fault.
+    /// Sends raw bytes. Errors are ignored, because the node may have closed the connection.
     pub fn send(&mut self, bytes: &[u8]) {
         let _ = self.socket.send(bytes);
     }
 
-    /// Says that nothing more will come.
+    /// Shuts down the sending half of the connection.
     pub fn half_close(&self) {
         let _ = shutdown(&self.socket.stream, Shutdown::Write);
     }
 
-    /// The next response, correlation id included.
-    ///
-    /// # Errors
-    /// As the socket has them; `UnexpectedEof` if the connection was ended.
+    /// Reads the next response, including its correlation id. Fails with `UnexpectedEof` if the
+    /// node has closed the connection.
     pub fn receive(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
         self.socket.read_exact(&mut length)?;
@@ -58,10 +52,7 @@ impl Stranger {
         Ok(frame)
     }
 
-    /// Asks in words of the protocol and waits for the response.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Sends a well-formed request and decodes its response.
     pub fn ask(&mut self, version: i16, request: &ApiRequest) -> io::Result<ApiResponse> {
         let api = request.api();
         let mut body = Writer::new();
@@ -72,7 +63,7 @@ impl Stranger {
         decode_answer(api, version, self.receive()?)
     }
 
-    /// Whether the other side ends the connection, without a word, within the limit.
+    /// Returns whether the node closes the connection within [`LIMIT`] without sending anything.
     pub fn is_ended(&mut self) -> bool {
         let mut byte = [0];
         match self.socket.read(&mut byte) {
@@ -82,10 +73,7 @@ impl Stranger {
     }
 }
 
-/// A response's body after its header.
-///
-/// # Errors
-/// If it is none.
+/// Decodes a response frame and returns its body.
 pub fn decode_answer(api: ApiKey, version: i16, frame: Vec<u8>) -> io::Result<ApiResponse> {
     let frame = Bytes::from(frame);
     let mut reader = Reader::new(&frame);
@@ -93,7 +81,7 @@ pub fn decode_answer(api: ApiKey, version: i16, frame: Vec<u8>) -> io::Result<Ap
     ApiResponse::decode(api, version, &mut reader).map_err(io::Error::other)
 }
 
-/// A request's frame, its header as the version wants it: correlation id 7, client id "s".
+/// Builds a request frame with correlation id 7 and client id "s".
 pub fn frame(api: i16, version: i16, body: &[u8]) -> Vec<u8> {
     let mut head = Vec::new();
     head.extend_from_slice(&api.to_be_bytes());
@@ -106,13 +94,13 @@ pub fn frame(api: i16, version: i16, body: &[u8]) -> Vec<u8> {
     framed(&[&head, body].concat())
 }
 
-/// Any bytes behind their length.
+/// Prefixes `bytes` with their length.
 pub fn framed(bytes: &[u8]) -> Vec<u8> {
     let length = bytes.len() as i32;
     [&length.to_be_bytes()[..], bytes].concat()
 }
 
-/// Numbers from a seed (splitmix64).
+/// A seeded pseudorandom number generator (SplitMix64).
 pub struct Chance(pub u64);
 
 impl Chance {
@@ -128,7 +116,7 @@ impl Chance {
         (self.next() % bound.max(1) as u64) as usize
     }
 
-    /// Changes, cuts or lengthens `bytes` in up to four places.
+    /// Applies up to four random truncations, insertions or byte changes to `bytes`.
     pub fn damage(&mut self, bytes: &mut Vec<u8>) {
         for _ in 0..=self.below(4) {
             let position = self.below(bytes.len());
@@ -144,7 +132,7 @@ impl Chance {
     }
 }
 
-/// Memory of a process that is in RAM, in bytes.
+/// Returns the resident set size of a process in bytes.
 pub fn resident_bytes(pid: u32) -> u64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("a process");
     let line = status.lines().find(|line| line.starts_with("VmRSS:"));
@@ -154,14 +142,14 @@ pub fn resident_bytes(pid: u32) -> u64 {
         .expect("kB")
 }
 
-/// Open descriptors of a process.
+/// Returns the number of open file descriptors of a process.
 pub fn descriptors(pid: u32) -> usize {
     fs::read_dir(format!("/proc/{pid}/fd"))
         .expect("a process")
         .count()
 }
 
-/// Processor time that a process has used.
+/// Returns the CPU time that a process has used.
 pub fn processor_time(pid: u32) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("a process");
     let (_, fields) = stat.rsplit_once(") ").expect("a command in parentheses");
@@ -173,7 +161,7 @@ pub fn processor_time(pid: u32) -> Duration {
     Duration::from_millis(ticks * 10)
 }
 
-/// Does `act` over and over for `length`, at most `rate` times a second.
+/// Calls `act` repeatedly for the duration `length`, at most `max(rate, 200)` times per second.
 pub fn at_pace(length: Duration, rate: u32, mut act: impl FnMut()) {
     let deadline = Deadline::after(length);
     let step = Duration::from_millis(5);

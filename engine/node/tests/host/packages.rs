@@ -1,13 +1,14 @@
-//! The Debian packages and the static programs, each in a root directory and a network of its own.
+//! Tests of the Debian packages and the static binaries, each in its own root directory and network
+//! namespace.
 //!
-//! With `RELEASE=1` the tests make the release build. Otherwise they pack the program under test.
+//! With `RELEASE=1`, the tests make a release build. Otherwise they package the binary under test.
 
 use crate::common::{QUORATE, TestResult, run, s, scratch_dir, skip, succeeds};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 
-/// Both scripts write to target/dist.
+/// Serializes the packaging scripts, because both write to target/dist.
 static DIST: Mutex<()> = Mutex::new(());
 
 fn file(name: &str) -> PathBuf {
@@ -18,7 +19,7 @@ fn is_release() -> bool {
     std::env::var_os("RELEASE").is_some()
 }
 
-/// Runs a function of packages.sh.
+/// Returns a command that runs a function of packages.sh in new namespaces.
 fn isolated(function: &str, built: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--net", "--pid", "--kill-child", "sh"]);
@@ -81,7 +82,7 @@ pub fn the_static_etcd_serves_without_any_library() -> TestResult {
     try_static("static_etcd", "quorate-etcd")
 }
 
-/// Needs the index of crates.io.
+/// Runs `cargo package`, which needs access to the crates.io index.
 pub fn cargo_packages_the_whole_workspace() -> TestResult {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["package", "--workspace", "--no-verify", "--allow-dirty"]);

@@ -1,7 +1,7 @@
-//! The commands of the README, as they are written and in their order.
+//! Runs the README's commands as they are written, in order.
 //!
-//! They run in a network and among processes of their own. So they get the default ports, and
-//! `pkill` finds no voter of another test.
+//! The commands run in their own network and PID namespaces, so the default ports are free and
+//! `pkill` cannot reach another test's voters.
 
 use crate::common::{QUORATE, TestResult, run, s, scratch_dir, skip, succeeds};
 use quorate_testbed::MachineLock;
@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The reader's terminal, and its other machines.
+/// The start of the shell script, which simulates the three machines of the README.
 const PREPARE: &str = "
 set -eux
 ip link set lo up
@@ -20,18 +20,19 @@ printf '127.0.0.13 three.example\\n' >> hosts
 mount --bind hosts /etc/hosts
 ";
 
-/// A line of the README as the script has it. A reader waits for a server before the next command.
+/// Translates a README line into shell code. Like a human reader, the code waits until a server is
+/// ready before it continues.
 fn in_script(line: &str) -> String {
     let command = line.split(" #").next().unwrap_or_default().trim();
     let until = |ready: &str| format!("until {ready}; do kill -0 $!; sleep 0.1; done");
     match command.split(' ').take(2).collect::<Vec<_>>()[..] {
-        // `.ci/run` runs the tests, which have built the program.
+        // Skip cargo, because the binary is already built and `.ci/run` runs the tests.
         ["cargo", _] => String::new(),
         ["quorate", "dev"] => {
             let is_up = "curl -fs --noproxy '*' http://127.0.0.1:9242/readyz";
             format!("{command} > /dev/null &\n{}", until(is_up))
         }
-        // A killed process keeps its lock until it has ended.
+        // A killed process holds its directory lock until it has exited.
         ["pkill", _] => {
             let pattern = command.rsplit(' ').next().unwrap_or_default();
             format!(
@@ -39,7 +40,7 @@ fn in_script(line: &str) -> String {
                  while kill -0 $killed 2> /dev/null; do sleep 0.05; done"
             )
         }
-        // A pipe gets the value without a line end.
+        // `quorate get` prints no trailing newline into a pipe.
         ["quorate", "get"] => format!("{command}\necho"),
         ["quorate", "watch"] => {
             format!(

@@ -1,10 +1,10 @@
-//! What must hold after a client's run, whatever the client.
+//! Assertions about a client's output that apply to every client.
 
 use crate::common::Record;
 use std::collections::{BTreeSet, HashMap};
 
-/// Words by which the clients' logs tell that they could not read a response, or that a node did
-/// not take a request in a version it said it takes (error 35). In small letters.
+/// Lowercase phrases that clients log when they cannot parse a response, or when a node rejects an
+/// API version that it has advertised (error 35).
 const FAULTS: &[&str] = &[
     "parse fail",
     "parse error",
@@ -29,14 +29,13 @@ const FAULTS: &[&str] = &[
     "do not match",
 ];
 
-/// Lines that have such words and are no fault.
+/// Harmless log messages that contain one of the phrases in [`FAULTS`].
 const NO_FAULTS: &[&str] = &[
-    // The Java client asks for telemetry if a node offers it, and says so when none does.
+    // The Java client logs this if no node offers telemetry.
     "UnsupportedVersionException: The node does not support GET_TELEMETRY_SUBSCRIPTIONS",
 ];
 
-/// # Panics
-/// Unless a client's debug log speaks of ApiVersions, and of no response that it could not read.
+/// Asserts that a client's debug log contains `api_versions` and reports no protocol error.
 pub fn assert_log_clean(log: &str, api_versions: &str) {
     assert!(log.contains(api_versions), "no debug log of {api_versions}");
     for line in log
@@ -49,12 +48,11 @@ pub fn assert_log_clean(log: &str, api_versions: &str) {
     }
 }
 
-/// What a producing program printed: values and where they were acknowledged, in that order.
+/// The acknowledged values and their offsets, in the order in which a producer printed them.
 pub struct Report(Vec<(String, i64)>);
 
 impl Report {
-    /// # Panics
-    /// On a line that is no acknowledgement.
+    /// Parses a producer's output. Panics on a line that is not an acknowledgement.
     pub fn parse(lines: &[String]) -> Self {
         let parse = |line: &String| {
             let (value, offset) = line.strip_prefix("acked ")?.split_once(' ')?;
@@ -66,9 +64,8 @@ impl Report {
         Self(parsed.collect())
     }
 
-    /// # Panics
-    /// Unless all `count` records were acknowledged once, and the log has each of them where its
-    /// acknowledgement says. The log may have some more than once, and in another order.
+    /// Asserts that all `count` records were acknowledged once, and are at their acknowledged
+    /// offsets. The log may contain duplicates and reordered records.
     pub fn assert_all_kept(&self, count: usize, log: &[Record]) {
         let values: BTreeSet<&str> = self.0.iter().map(|(value, _)| &value[..]).collect();
         assert_eq!(
@@ -86,9 +83,8 @@ impl Report {
         }
     }
 
-    /// # Panics
-    /// Unless all `count` records were acknowledged once, and the log has exactly these, in the
-    /// order of sending and where their acknowledgements say.
+    /// Asserts that all `count` records were acknowledged once, and that the log contains exactly
+    /// these records, in send order and at their acknowledged offsets.
     pub fn assert_once_and_in_order(mut self, count: usize, log: &[Record]) {
         self.0.sort_by_key(|(_, offset)| *offset);
         let sent = (0..count).map(|number| format!("value-{number}"));
@@ -107,8 +103,7 @@ impl Report {
     }
 }
 
-/// # Panics
-/// Unless a consuming program printed exactly the records of the log.
+/// Asserts that a consumer printed exactly the records of the log.
 pub fn assert_read(printed: &[String], log: &[Record]) {
     for (line, record) in printed.iter().zip(log) {
         assert_eq!(*line, format!("{} {}", record.offset, text(record)));
@@ -116,8 +111,7 @@ pub fn assert_read(printed: &[String], log: &[Record]) {
     assert_eq!(printed.len(), log.len(), "records read");
 }
 
-/// # Panics
-/// Unless a member of a group printed the records of the log in order. It may repeat records.
+/// Asserts that a group member printed the records of the log in order, ignoring repetitions.
 pub fn assert_read_at_least_once(printed: &[String], log: &[Record]) {
     let mut seen = BTreeSet::new();
     let first_times = printed.iter().filter(|line| seen.insert(*line));

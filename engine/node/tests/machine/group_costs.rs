@@ -1,5 +1,5 @@
-//! From an append to the word that it is durable, io_uring needs no memory. And it needs no more of
-//! the kernel than two writes and a flush for a group, whatever its size.
+//! Tests that a durable append through io_uring allocates no memory, and that a write group of any
+//! size needs at most two writes and a flush.
 
 use crate::common::scratch_dir;
 use allocation_counter::measure;
@@ -13,7 +13,7 @@ use quorate_storage::disk_io::FlushMethod;
 const WARM_UP: usize = 200;
 const GROUPS: usize = 300;
 
-/// Batches of one record, from `first` on.
+/// Builds `count` single-record batches whose offsets start at `first`.
 fn batches(first: Offset, count: usize) -> Vec<bytes::Bytes> {
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord::value(1_000, &[7; 256]));
@@ -26,7 +26,7 @@ fn batches(first: Offset, count: usize) -> Vec<bytes::Bytes> {
     (0..count).map(stamped).collect()
 }
 
-/// Makes `groups` groups of so many batches durable, one after the other.
+/// Appends and flushes `batches` in groups of size `of`. Returns the number of allocations.
 fn write(log: &mut LoneLog, batches: Vec<bytes::Bytes>, of: usize) -> u64 {
     let mut left = batches.into_iter();
     let allocated = measure(|| {
@@ -60,7 +60,7 @@ fn a_group_allocates_nothing_and_takes_three_operations() {
             let operations = if method == FlushMethod::Dsync { 2 } else { 3 };
             let submissions = (after.submissions - before.submissions) as usize;
             assert_eq!(submissions, operations * GROUPS, "{method}, groups of {of}");
-            // Each operation may end by itself and be noticed by a turn of its own.
+            // In the worst case, each completion needs its own system call.
             let enters = (after.enters - before.enters) as usize;
             assert!(
                 enters <= operations * GROUPS,

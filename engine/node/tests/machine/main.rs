@@ -1,4 +1,5 @@
-//! Quick tests of io_uring and of file systems. Where the machine lacks one, they count as ignored.
+//! Quick tests that need io_uring or a particular file system. A test is reported as ignored if the
+//! machine lacks its prerequisite.
 
 #[macro_use]
 #[path = "../../../ring/tests/common/harness.rs"]

@@ -1,5 +1,5 @@
-//! Records that arrive damaged from a leader: what is whole before them is appended, nothing else
-//! is, and the log names the peer.
+//! Tests of corrupt batches in a Fetch response. The follower appends only the intact batches
+//! before them, and reports the peer.
 
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord, crc32c, stamp};
@@ -19,7 +19,7 @@ const NOW: Now = Now {
 };
 const EPOCH: Epoch = Epoch(1);
 
-/// Voter 2 as a follower of voter 1, and the Fetch that it has sent.
+/// Creates voter 2 as a follower of voter 1. Also returns the id of its pending Fetch request.
 fn follower() -> (Replica, RequestId) {
     let endpoint = |port| Endpoint {
         host: "node".into(),
@@ -77,7 +77,7 @@ fn batch(offset: i64) -> Vec<u8> {
     batch
 }
 
-/// The same with a right checksum and other bytes at `at`.
+/// Builds a batch with `bytes` written at position `at`, and with a valid checksum.
 fn forged(offset: i64, at: usize, bytes: &[u8]) -> Vec<u8> {
     let mut batch = batch(offset);
     batch[at..at + bytes.len()].copy_from_slice(bytes);
@@ -86,7 +86,7 @@ fn forged(offset: i64, at: usize, bytes: &[u8]) -> Vec<u8> {
     batch
 }
 
-/// How many batches are appended of a response with these, and how often the peer is blamed.
+/// Delivers `batches` to a follower, and returns the numbers of appends and of corruption reports.
 fn appended(batches: &[Vec<u8>]) -> (usize, usize) {
     let (mut replica, id) = follower();
     let response = Response::Fetch(FetchResponse {
@@ -122,7 +122,7 @@ fn appended(batches: &[Vec<u8>]) -> (usize, usize) {
 #[test]
 fn sound_batches_are_appended_and_nobody_is_blamed() {
     assert_eq!(appended(&[batch(0), batch(1), batch(2)]), (3, 0));
-    // A last one that did not fit is not there at all.
+    // A truncated last batch is normal in a Fetch response, and is ignored.
     assert_eq!(appended(&[batch(0), batch(1)[..70].to_vec()]), (1, 0));
 }
 

@@ -1,21 +1,21 @@
-//! README.md, CONTRIBUTING.md, docs/ and perf-reports/ as text: headings, code blocks, commands.
+//! A small Markdown parser that extracts headings, code blocks and commands from the documentation.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A page.
+/// A Markdown file of the documentation.
 pub struct Page {
-    /// Its path from the root of the repository.
+    /// The file's path relative to the repository root.
     pub name: String,
     pub text: String,
 }
 
-/// A code block.
+/// A fenced code block.
 #[derive(Clone)]
 pub struct Block {
-    /// The heading above it, without its `#`.
+    /// The text of the closest heading above the block.
     pub section: String,
-    /// What stands behind the opening fence.
+    /// The language tag after the opening fence.
     pub language: String,
     pub code: String,
 }
@@ -24,7 +24,7 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// All pages for users and developers.
+/// Reads all documentation pages for users and developers.
 pub fn pages() -> Vec<Page> {
     let mut names = vec!["README.md".to_owned(), "CONTRIBUTING.md".to_owned()];
     let lists = [
@@ -48,7 +48,7 @@ pub fn pages() -> Vec<Page> {
     names.iter().map(|name| Page::read(name)).collect()
 }
 
-/// What stands between backticks.
+/// Returns the parts of `text` that are enclosed in backticks.
 pub fn quoted(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
@@ -62,7 +62,7 @@ impl Page {
         }
     }
 
-    /// Its lines outside of code blocks that begin with `#`, without the `#`.
+    /// Returns the text of the page's headings.
     pub fn headings(&self) -> Vec<&str> {
         let mut is_code = false;
         let is_heading = |line: &&str| {
@@ -104,8 +104,7 @@ impl Page {
         blocks
     }
 
-    /// All that it shows for a shell: the lines of its blocks, and what stands between backticks in
-    /// its text.
+    /// Returns the page's potential commands: the lines of its shell blocks, and its inline code.
     pub fn commands(&self) -> Vec<String> {
         let blocks = self.blocks();
         let shell = blocks.iter().filter(|block| block.language == "sh");

@@ -1,19 +1,20 @@
-//! Which file of a package uses which: `use` lines and full paths, with re-exports followed.
+//! Builds a crate's module dependency graph from `use` statements and qualified paths, following
+//! re-exports.
 //!
-//! A parent that uses its own child (`mod part; use part::Part;`) is one thing with it and does not
-//! count. Neither do tests and the old paths in `released.rs`.
+//! A parent's use of its own child (`mod part; use part::Part;`) is not counted as a dependency.
+//! Tests and the compatibility paths in `released.rs` are also ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// Names of modules from the root of a package, and for an import the item behind them.
+/// The segments of a module or item path, starting at the crate root.
 pub type Names = Vec<String>;
 
-/// For each file of a package, by its module, the modules that it uses.
+/// A map from each module of a crate to the modules that it uses.
 pub type Imports = BTreeMap<Names, BTreeSet<Names>>;
 
-/// The imports in `src`.
+/// Builds the module dependency graph of the crate whose sources are in `src`.
 pub fn imports(src: &Path) -> Imports {
     let mut sources = BTreeMap::new();
     read_modules(src, &[], &mut sources);
@@ -27,7 +28,7 @@ pub fn imports(src: &Path) -> Imports {
         }
     }
     let found = |(module, text): (&Names, &String)| {
-        // What a parent gives on of its children is no import.
+        // Re-exporting an item of a child module is not a dependency.
         let is_own = |import: &Names| import.len() > module.len() && import.starts_with(module);
         let imports = used(text, module).into_iter();
         let imports = imports.filter(|(is_public, import)| !(*is_public && is_own(import)));
@@ -42,10 +43,10 @@ pub fn imports(src: &Path) -> Imports {
     sources.iter().map(found).collect()
 }
 
-/// Modules that use each other, if there are any: each is followed by one that it uses.
+/// Returns a dependency cycle, if there is one. Each module in the result uses the next.
 pub fn circle(imports: &Imports) -> Option<Vec<Names>> {
     let mut left: BTreeMap<&Names, &BTreeSet<Names>> = imports.iter().collect();
-    // What uses nothing that is left can be in no circle.
+    // Repeatedly remove modules with no remaining dependencies, which cannot be part of a cycle.
     loop {
         let ends = |targets: &BTreeSet<Names>| !targets.iter().any(|one| left.contains_key(one));
         let done: Vec<&Names> = left
@@ -88,7 +89,7 @@ fn read_modules(dir: &Path, parent: &[String], into: &mut BTreeMap<Names, String
     }
 }
 
-/// A source without comments, texts and the tests at its end.
+/// Strips comments, string literals and the trailing test module from `source`.
 fn code(source: &str) -> String {
     let lines = source
         .lines()
@@ -98,7 +99,7 @@ fn code(source: &str) -> String {
     joined.split('"').step_by(2).collect()
 }
 
-/// The module that an import names, behind all re-exports.
+/// Returns the module that defines an imported item, following re-exports.
 fn home(
     mut import: Names,
     sources: &BTreeMap<Names, String>,
@@ -116,7 +117,7 @@ fn home(
         .find(|prefix| sources.contains_key(prefix))
 }
 
-/// What a source in `module` names of its own package, and whether it gives it on.
+/// Returns the crate-local paths that `code` uses, each with a flag that is set for a re-export.
 fn used(code: &str, module: &[String]) -> Vec<(bool, Names)> {
     let mut found = Vec::new();
     let statements = code.split("use ").skip(1);
@@ -144,7 +145,7 @@ fn used(code: &str, module: &[String]) -> Vec<(bool, Names)> {
         for (at, _) in code.match_indices(start) {
             let is_name = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
             let path = code[at..].split(|c| !is_name(c)).next().unwrap_or_default();
-            // A group in braces is in the list already.
+            // Brace groups were already handled with the `use` statements above.
             if !path.ends_with(':') {
                 let names = absolute(path, module, false).into_iter();
                 found.extend(names.map(|names| (false, names)));
@@ -154,7 +155,7 @@ fn used(code: &str, module: &[String]) -> Vec<(bool, Names)> {
     found
 }
 
-/// `a::{b, c::{d, e}}` as its single paths.
+/// Expands a use tree such as `a::{b, c::{d, e}}` into individual paths.
 fn flat(tree: &str) -> Vec<String> {
     let Some((prefix, rest)) = tree.split_once('{') else {
         return vec![tree.trim().to_owned()];
@@ -181,8 +182,8 @@ fn flat(tree: &str) -> Vec<String> {
         .collect()
 }
 
-/// The names of `path` from the root; `None` if it leads out of the package. A `pub use` may begin
-/// with a child of its module.
+/// Resolves `path`, as written in `module`, from the crate root. Returns `None` for a path into
+/// another crate. `is_relative` allows the path to start with a child module, as in a `pub use`.
 fn absolute(path: &str, module: &[String], is_relative: bool) -> Option<Names> {
     let mut names: Names = path
         .split("::")

@@ -1,4 +1,4 @@
-//! What `cargo package --workspace` and crates.io ask of each package.
+//! Checks that each crate meets the requirements of `cargo package --workspace` and crates.io.
 
 use super::{PACKAGES, files, root};
 use std::fs;
@@ -22,7 +22,7 @@ fn every_package_says_what_it_is_and_has_its_license() {
     }
 }
 
-/// A package cannot depend on a path alone.
+/// A published crate's path dependencies must also specify a version.
 #[test]
 fn packages_depend_on_each_other_by_the_version_of_the_workspace() {
     let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
@@ -39,7 +39,7 @@ fn packages_depend_on_each_other_by_the_version_of_the_workspace() {
     }
 }
 
-/// A package has only the files of its folder.
+/// A published crate contains only the files in its own directory.
 #[test]
 fn code_includes_only_files_of_its_own_package() {
     for (path, text) in files("rs") {
@@ -64,7 +64,7 @@ fn code_includes_only_files_of_its_own_package() {
     }
 }
 
-/// The path without `..`.
+/// Resolves the `..` components of `path` without accessing the file system.
 fn plain(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {

@@ -1,16 +1,16 @@
-//! Rules for the texts that users read: errors, log lines, help.
+//! Style checks for user-facing text: errors, log messages and command-line help.
 //!
-//! A message begins with its subject and uses the terms that readers can search for. A message that
-//! names a section of a page names one that exists.
+//! A message must begin with its subject and use standard, searchable terms. Any documentation page
+//! or section that it refers to must exist.
 
 use super::{files, root};
 use std::fs;
 use std::path::Path;
 
-/// Openings that hide the subject.
+/// Words that a message must not start with, because they obscure its subject.
 const OPENINGS: &[&str] = &["who ", "what ", "of ", "so many "];
 
-/// Words with a usual term, and that term.
+/// Words that are forbidden in messages, each with the standard term to use instead.
 const PRIVATE_WORDS: &[(&str, &str)] = &[
     ("anew", "again"),
     ("everybody", "all nodes"),
@@ -27,10 +27,11 @@ const PRIVATE_WORDS: &[(&str, &str)] = &[
     ("whoever", "the process that"),
 ];
 
-/// A value of the metric label `reason`, which dashboards name.
+/// A released value of the metric label `reason`. It is exempt from the wording check because
+/// dashboards depend on it.
 const RELEASED: &str = "nobody listens at the leader's address";
 
-/// The string literals of a source file before its tests, with their lines.
+/// Returns the string literals that precede a source file's tests, with their line numbers.
 fn literals(source: &str) -> Vec<(usize, String)> {
     let source = source.split("\n#[cfg(test)]\n").next().unwrap_or_default();
     let mut found = Vec::new();
@@ -54,7 +55,7 @@ fn literals(source: &str) -> Vec<(usize, String)> {
     found
 }
 
-/// Length of the literal that `rest` begins with, quotes included.
+/// Returns the length of the string literal at the start of `rest`, including its quotes.
 fn length_of(rest: &str) -> usize {
     let mut is_escaped = false;
     let end = rest.char_indices().skip(1).find(|(_, c)| {
@@ -65,14 +66,14 @@ fn length_of(rest: &str) -> usize {
     end.map_or(rest.len(), |(end, _)| end + 1)
 }
 
-/// A literal without the breaks between its lines.
+/// Removes backslash line continuations from a string literal.
 fn joined(literal: &str) -> String {
     let mut lines = literal.split("\\\n");
     let first = lines.next().unwrap_or_default().to_owned();
     lines.fold(first, |text, line| text + line.trim_start())
 }
 
-/// The text without its placeholders, which have names of the code.
+/// Replaces each format placeholder with `_`, so that variable names are not checked as prose.
 fn without_placeholders(text: &str) -> String {
     let parts = text.split('{').enumerate();
     let plain = parts.map(|(index, part)| match (index, part.split_once('}')) {
@@ -82,14 +83,14 @@ fn without_placeholders(text: &str) -> String {
     plain.collect::<Vec<_>>().join("_")
 }
 
-/// Sources of programs: no tests and no tools for tests.
+/// Returns whether `path` is a source file under `src` that is not test or fuzzing code.
 fn is_of_a_program(path: &Path) -> bool {
     let has = |part: &str| path.components().any(|one| one.as_os_str() == part);
     has("src") && !has("tests") && !has("fuzz") && !path.ends_with("tests.rs")
 }
 
-/// Texts of all programs, with the place of each: literals of several words, and the help of the
-/// command line, which is in comments.
+/// Collects user-facing text with its source location: multi-word string literals, and the doc
+/// comments that become command-line help.
 fn texts() -> Vec<(String, String)> {
     let mut texts = Vec::new();
     for (path, source) in files("rs") {
@@ -137,8 +138,8 @@ fn messages_begin_with_their_subject_and_use_the_usual_terms() {
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
-/// The pages that a text names, each with the section that it names before it, as in
-/// `"Damage" in docs/repair.md`.
+/// Returns the documentation pages that `text` refers to, each with its section if one is given, as
+/// in `"Damage" in docs/repair.md`.
 fn named_pages(text: &str) -> Vec<(&str, Option<&str>)> {
     let pages = text.match_indices("docs/").filter_map(|(at, _)| {
         let (before, rest) = text.split_at(at);
@@ -169,7 +170,7 @@ fn pages_and_sections_that_messages_name_exist() {
     assert!(sections > 0, "errors of a damaged log name a section");
 }
 
-/// An operator searches the page for the words of a message.
+/// Operators search the manual for the text of an error, so quoted messages must match the code.
 #[test]
 fn messages_that_the_manual_explains_exist() {
     let read = |name| fs::read_to_string(root().join(name)).expect("the page");

@@ -73,7 +73,7 @@ impl GroupCommand {
     }
 }
 
-/// Where a group continues.
+/// The position to which a consumer group's offset is reset.
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) enum Target {
     Earliest,

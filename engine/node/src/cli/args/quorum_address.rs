@@ -1,4 +1,4 @@
-//! The flags that say where a quorum is, and how to get in.
+//! The flags for locating a quorum and authenticating to it.
 
 use clap::Args;
 use quorate_config::{ValueFault, parse_remotes};
@@ -7,10 +7,10 @@ use quorate_wire::ListenerKind;
 use std::path::PathBuf;
 use std::{env, io};
 
-/// Holds the default of `--bootstrap-server`.
+/// The environment variable that provides the default for `--bootstrap-server`.
 const VARIABLE: &str = "QUORATE_BOOTSTRAP_SERVER";
 
-/// Bootstrap addresses in one argument.
+/// A list of bootstrap addresses parsed from one comma-separated argument.
 #[derive(Clone, Debug)]
 pub(in crate::cli) struct Addresses(pub Vec<Endpoint>);
 
@@ -52,7 +52,8 @@ pub(in crate::cli) struct Quorum {
 }
 
 impl Quorum {
-    /// The addresses of the flag, else of the environment, else of `quorate dev`.
+    /// Returns the bootstrap servers from the flag, the environment or the `quorate dev` defaults,
+    /// in that order.
     pub(in crate::cli) fn servers(&self) -> io::Result<Addresses> {
         if let Some(servers) = &self.bootstrap_server {
             return Ok(servers.clone());

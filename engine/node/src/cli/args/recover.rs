@@ -42,7 +42,7 @@ pub(in crate::cli) struct RecoverArgs {
 }
 
 impl RecoverArgs {
-    /// The option that forbids changes, if one is given.
+    /// Returns the name of the dry-run flag that was given (`--plan` or `--dry-run`), if any.
     pub(in crate::cli) fn only_plan(&self) -> Option<&'static str> {
         let plan = self.plan.then_some("--plan");
         plan.or(self.dry_run.then_some("--dry-run"))

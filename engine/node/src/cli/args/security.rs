@@ -1,4 +1,4 @@
-//! The arguments of the commands for users, rules and certificates.
+//! The arguments of the commands that manage users, ACL rules and certificates.
 
 use super::{Access, Addresses, Bootstrap, StartArgs, addresses};
 use clap::{Args, Subcommand};
@@ -19,7 +19,7 @@ Example:
 }
 
 impl UserCommand {
-    /// Whose files it is about.
+    /// Returns the quorum or file that this command operates on.
     pub(in super::super) fn place(&self) -> &Place {
         match self {
             Self::Add(args) | Self::Remove(args) => &args.place,
@@ -42,7 +42,7 @@ Example:
 }
 
 impl AclCommand {
-    /// Whose files it is about.
+    /// Returns the quorum or file that this command operates on.
     pub(in super::super) fn place(&self) -> &Place {
         match self {
             Self::Add(args) | Self::Remove(args) => &args.place,
@@ -117,7 +117,7 @@ pub(in super::super) struct UserArgs {
     pub place: Place,
 }
 
-/// The rules of one argument.
+/// The ACL rules parsed from one command-line argument.
 #[derive(Clone, Debug)]
 pub(in super::super) struct RuleText(pub Vec<Rule>);
 

@@ -62,7 +62,7 @@ pub(in crate::cli) struct StartArgs {
 }
 
 impl StartArgs {
-    /// The file, if no other flag is given.
+    /// Returns the `--config` path if it is the only flag given.
     pub(in crate::cli) fn only_file(&self) -> Option<&PathBuf> {
         let has_others = self.id.is_some()
             || self.dir.is_some()
@@ -74,7 +74,8 @@ impl StartArgs {
         self.config.as_ref().filter(|_| !has_others)
     }
 
-    /// The variables that stand for flags, of this command and of clients.
+    /// The environment variables that correspond to command-line flags rather than configuration
+    /// keys.
     pub(in crate::cli) const VARIABLES: &[&str] = &[
         "QUORATE_ID",
         "QUORATE_DIR",

@@ -1,4 +1,4 @@
-//! `quorate security copy`: gives a node the files of another one.
+//! `quorate security copy`, which downloads the users and ACL files from another node over TLS.
 
 use crate::cli::CliError;
 use crate::cli::args::{Addresses, CopyArgs};
@@ -59,8 +59,8 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     }
 }
 
-/// Refuses a node of another cluster. A directory without a cluster id will get that of the voters
-/// or bootstrap servers in its configuration.
+/// Checks that the node at `address` belongs to this node's cluster. If the local directory has no
+/// cluster ID yet, the ID of the configured voters or bootstrap servers is used.
 fn check_cluster(
     config: &ServerConfig,
     address: &(String, u16),

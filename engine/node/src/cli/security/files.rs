@@ -1,4 +1,4 @@
-//! Changes the file of users or rules on each node, and names the nodes that it may have missed.
+//! Updates the users or ACL file on every node, and reports the nodes that may have been missed.
 
 use super::nodes::{Nodes, nodes};
 use crate::cli::CliError;
@@ -10,7 +10,7 @@ use quorate_raft::NodeId;
 use quorate_security::{Change, SecurityError, UserChange};
 use quorate_wire::ApiRequest;
 
-/// Returns the added and the removed entries of a change, as [`Listed`] has them.
+/// Returns the entries that `change` adds and removes, in the format used by [`Listed`].
 fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
     let (mut added, mut removed) = (Vec::new(), Vec::new());
     match change {
@@ -26,7 +26,7 @@ fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
     (added, removed)
 }
 
-/// Changes the files of a quorum that has all users and rules in them.
+/// Applies `change` on every node of a quorum that stores users and ACL rules in files.
 pub(super) fn change_all(
     bootstrap: &Bootstrap,
     change: &Change,
@@ -63,7 +63,7 @@ pub(super) fn change_all(
     })
 }
 
-/// Has `change_one` change each node, and prints its lines.
+/// Calls `change_one` for each node and prints the results. Fails if any node may have been missed.
 fn on_each_node(
     nodes: Nodes,
     mut change_one: impl FnMut(NodeId, &(String, u16)) -> Result<String, SecurityError>,

@@ -1,4 +1,4 @@
-//! Changes the users and rules in the log, and switches a quorum to them.
+//! Changes users and ACL rules that are stored in the log, and migrates them there from files.
 
 use super::nodes::{ask_any, nodes};
 use crate::cli::CliError;
@@ -14,10 +14,11 @@ use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Large files take many commits.
+/// The timeout for importing users and ACL rules into the log. Large files need many commits.
 const IMPORT_DEADLINE: Duration = Duration::from_secs(120);
 
-/// Runs one call on the leader. It may take as long as `deadline`, or as any other command.
+/// Runs `call` with a client connected to the leader. The timeout is the longer of `deadline` and
+/// the default.
 fn at_leader<T>(
     bootstrap: &Bootstrap,
     deadline: Duration,
@@ -31,14 +32,14 @@ fn at_leader<T>(
     })
 }
 
-/// Where the quorum keeps users and rules.
+/// Asks the leader whether users and ACL rules are stored in the log or in files.
 pub(super) fn status(bootstrap: &Bootstrap) -> Result<AccessStatus, CliError> {
     at_leader(bootstrap, Duration::ZERO, async |client| {
         Ok(client.access_status(status_request()).await?)
     })
 }
 
-/// Makes a change in the log.
+/// Runs `commit` against the leader and prints a confirmation.
 pub(super) fn change(
     bootstrap: &Bootstrap,
     commit: impl AsyncFnOnce(&mut Client) -> Result<(), CliError>,
@@ -57,7 +58,8 @@ fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
     status.ok_or_else(|| SecurityError::new("it is not secured, or runs a release before 0.4.0"))
 }
 
-/// The checksum that all voters have of their files.
+/// Returns the checksum of the voters' users and ACL files. Fails unless all voters respond, agree,
+/// and are ready to migrate.
 fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     let nodes = nodes(bootstrap, true)?;
     let mut faults: Vec<String> = nodes.unlisted.iter().cloned().collect();
@@ -89,7 +91,8 @@ fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     }
 }
 
-/// Refuses to call a switch done while the file of a running voter has entries that do not count.
+/// Fails if a running voter's files have entries that are ignored because the quorum has already
+/// migrated to the log.
 fn check_files_agree(bootstrap: &Bootstrap) -> Result<(), CliError> {
     let nodes = nodes(bootstrap, true)?;
     for &id in &nodes.voters {
@@ -104,11 +107,12 @@ fn check_files_agree(bootstrap: &Bootstrap) -> Result<(), CliError> {
     Ok(())
 }
 
-/// `quorate security switch`
+/// Runs `quorate security switch`, which migrates users and ACL rules from files into the log.
 pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
     let before = status(bootstrap)?;
     let is_done = before.is_in_log && !before.is_withheld;
-    // A repeated command waits for the commit, as the first one did.
+    // Send the request even if the switch has happened, so that a repeated command also waits for
+    // the commit.
     let checksum = if is_done {
         check_files_agree(bootstrap)?;
         0

@@ -1,4 +1,4 @@
-//! Finds all nodes of a quorum, for the commands that ask or change each one.
+//! Discovers all nodes of a quorum, for commands that must contact each of them.
 
 use crate::cli::CliError;
 use crate::cli::args::{Addresses, Bootstrap};
@@ -14,26 +14,27 @@ use quorate_wire::describe_quorum::DescribedProblem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A change waits for the observers of so many new leaders in a row.
+/// The maximum number of times to wait for a newly elected leader to discover its observers.
 const ELECTIONS_MAX: usize = 3;
 
-/// The nodes of a quorum.
+/// The voters and observers of a quorum, as reported by its leader.
 pub(super) struct Nodes {
-    /// Names the cluster and the history that each node must have.
+    /// The leader's cluster description, used to check that each node has the same cluster ID and
+    /// history.
     cluster: DescribeClusterResponse,
-    /// The address of each, if it is known.
+    /// The address of each node, or `None` if it is unknown.
     pub addresses: BTreeMap<NodeId, Option<(String, u16)>>,
-    /// Several nodes have each of these ids, and only one of their addresses is known.
+    /// The IDs used by more than one node. Only one address is known for each.
     pub shared_ids: BTreeSet<NodeId>,
-    /// Processes that the leader refuses. They may still let users in.
+    /// The nodes that the leader rejects as replicas. They may still authenticate users.
     pub refused: Vec<DescribedProblem>,
     pub voters: Vec<NodeId>,
-    /// For this reason, some nodes may be missing.
+    /// The reason why the list of nodes may be incomplete, if any.
     pub unlisted: Option<String>,
 }
 
 impl Nodes {
-    /// The address of a node, if that node responds there.
+    /// Returns the address of node `id`, after verifying that this node responds there.
     pub(super) fn locate(&self, id: NodeId) -> Result<&(String, u16), SecurityError> {
         let unknown = "the leader does not hear it, or it has no listener for this command. Start \
                        it, or use --file there. A removed node stays listed for five minutes. \
@@ -47,13 +48,14 @@ impl Nodes {
     }
 }
 
-/// For a change, a majority confirms the leader, and a new one gets the time to hear all observers.
-#[allow(clippy::disallowed_methods)] // a command that waits
+/// Lists the quorum's nodes. With `is_for_change`, first confirms the leader with a majority and
+/// gives a new leader time to discover its observers.
+#[allow(clippy::disallowed_methods)] // a command may block its thread
 pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes, CliError> {
     let (Addresses(ref addresses), kind) = bootstrap.addresses()?;
     run_on_quorum(async |search| {
         let mut client = connect(addresses, kind, options(&bootstrap.quorum.topic), search).await?;
-        // A replaced leader lacks the nodes that have joined its successor.
+        // A deposed leader does not know the nodes that joined under its successor.
         let confirmed = match is_for_change {
             true => client.confirm_leader().await,
             false => Ok(()),
@@ -70,7 +72,7 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
             cluster = client.describe_cluster().await?;
         }
         let (mut nodes, mut shared_ids) = (BTreeMap::new(), BTreeSet::new());
-        // The leader leaves out those that it does not hear.
+        // DescribeCluster omits unresponsive nodes, so take the IDs from DescribeQuorum.
         let quorum = client.describe_quorum().await;
         let (mut refused, mut voters) = (Vec::new(), Vec::new());
         for quorum in quorum
@@ -112,7 +114,8 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
     })
 }
 
-/// The response of the leader, or else of the first node that gives one.
+/// Sends a list request to the leader, falling back to the other nodes, and returns the first
+/// successful response.
 pub(super) fn ask_any(bootstrap: &Bootstrap, request: &ApiRequest) -> Result<Listed, CliError> {
     let mut fault = SecurityError::new("no node responds");
     let nodes = nodes(bootstrap, false)?;
