@@ -1,7 +1,15 @@
-//! What must always hold, checked by code that knows nothing of how the quorum does it.
+//! Black-box checkers for the guarantees of a quorum.
 //!
-//! The world reports what it sees from outside: what nodes say to each other and to clients, what
-//! they append, and what their disks have flushed. Nothing here looks into a replica.
+//! The simulator reports what can be observed from outside a replica: the messages that nodes send
+//! to each other and to clients, the batches they append, and what their disks have flushed. The
+//! checkers never inspect a replica, so they do not depend on how the protocol is implemented.
+//!
+//! Each checker keeps a small model, such as the committed log or the votes cast in each epoch. Its
+//! `on_*` methods update the model and return a [`Violation`] if an observation contradicts it.
+//! Properties of the whole history are checked by `on_final` at the end of a run.
+//!
+//! Batches are compared as [`Entry`] values, which hold the offsets, the epoch and a content hash.
+//! Clients never generate two batches with the same content, so the hash identifies a batch.
 
 mod acknowledged;
 mod committed;
@@ -41,5 +49,5 @@ pub use states::{State, States};
 pub use violation::Violation;
 pub use votes::Votes;
 
-/// A map that is the same in every run, also if one looks at all of it.
+/// A hash map with a fixed hasher, so that its iteration order is the same in every run.
 type SameMap<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;

@@ -1,4 +1,5 @@
-//! The state machines that each seed runs. Their outputs depend on their whole state.
+//! The built-in test state machines. Each output depends on the whole state, so a divergence shows
+//! at the next command.
 
 use crate::rng::Rng;
 use quorate_format::crc32c;
@@ -6,10 +7,11 @@ use quorate_state::{Committed, Proposal, Record, Save, Snapshot, StateMachine};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 
-/// The header of a command that only version 2 of [`Chain`] knows.
+/// The record header that marks a command supported only by version 2 of [`Chain`].
 pub(crate) const NEW_COMMAND: &str = "new";
 
-/// A checksum of all commands in their order. Version 2 also counts its new commands.
+/// A state machine that keeps a running checksum of all commands. Version 2 also counts the
+/// commands marked with [`NEW_COMMAND`].
 #[derive(Default)]
 pub(crate) struct Chain<const VERSION: u16 = 1> {
     checksum: u32,
@@ -44,7 +46,7 @@ impl<const VERSION: u16> StateMachine for Chain<VERSION> {
         if version > 1 {
             bytes.extend(self.new_commands.to_be_bytes());
         }
-        // Enough bytes for several requests of a download.
+        // Pad the snapshot so that downloading it can take several requests.
         bytes.extend(self.checksum.to_be_bytes().repeat(2500));
         Some(Box::new(move |out| out.write_all(&bytes)))
     }
@@ -63,7 +65,7 @@ impl<const VERSION: u16> StateMachine for Chain<VERSION> {
     }
 }
 
-/// The offset of the latest value of each key.
+/// A compacted state machine that stores the offset of each key's latest value.
 #[derive(Default)]
 pub(crate) struct Latest(BTreeMap<Vec<u8>, u64>);
 
@@ -89,7 +91,7 @@ impl StateMachine for Latest {
     }
 }
 
-/// Sets and deletes some keys.
+/// Generates a proposal that sets or deletes one to three random keys.
 pub(crate) fn command(random: u64) -> Proposal<'static> {
     let mut rng = Rng::new(random);
     let (count, bytes_max) = (rng.between(1, 3), if rng.chance(10) { 4_000 } else { 60 });

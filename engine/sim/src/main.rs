@@ -1,13 +1,14 @@
-//! `quorate-sim`: runs seeds and says which one broke what; with `real`, does the same to real
-//! processes. Exit code 2: a promise was broken (safety); 3: the quorum got stuck in good
-//! conditions (liveness); 1: a mistake that was made on purpose was not found, or nothing could be
-//! run.
+//! The `quorate-sim` binary, which runs seeds and reports violations. The `real` subcommand applies
+//! the same checkers to real processes.
+//!
+//! The exit code is 2 for a safety violation, 3 for a liveness violation, and 1 if a mutant went
+//! undetected or the run could not be carried out.
 
 #![forbid(unsafe_code)]
 
 mod batch;
 mod mutants;
-#[allow(clippy::disallowed_methods)] // real time
+#[allow(clippy::disallowed_methods)] // real processes need the real clock
 mod real;
 
 use batch::Batch;
@@ -18,7 +19,7 @@ use std::num::NonZero;
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
-/// A run is made of small pieces of memory: a tenth faster than with the system's allocator.
+/// A run makes many small allocations, so mimalloc is about 10 % faster than the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -197,7 +198,7 @@ fn many(batch: &Batch, cut: &Cut, made: impl Fn(u64) -> Scenario + Sync) -> Exit
     for outcome in &failures {
         report(outcome, cut, &made(outcome.seed));
     }
-    // What is wrong is worse than what is stuck.
+    // A safety violation takes precedence over a liveness violation.
     let codes = failures.iter().map(exit_code);
     let is_safety = |code: &ExitCode| *code == ExitCode::from(SAFETY);
     let worst = codes.clone().find(is_safety).or(codes.clone().next());
@@ -219,7 +220,7 @@ fn code_of(violation: &Violation) -> ExitCode {
     })
 }
 
-/// Says what failed and how to see it again, whole and as small as it gets.
+/// Prints a violation and the commands that reproduce it, both in full and minimized.
 fn report(outcome: &Outcome, cut: &Cut, scenario: &Scenario) {
     let Some(violation) = &outcome.violation else {
         return;

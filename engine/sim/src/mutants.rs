@@ -1,19 +1,20 @@
-//! Shows that the checkers find what they are there for.
+//! Implements `--mutants`, which verifies that the checkers detect each injected bug.
 
 use crate::batch::Batch;
 use quorate_sim::{Mutant, Scenario, run};
 use std::process::ExitCode;
 
-/// Seeds that are tried at most for one mistake.
+/// The maximum number of seeds to try for each mutant.
 const SEEDS_MAX: u64 = 3000;
 
-/// The mistakes with `part` in their names.
+/// Returns the mutants whose names contain `part`.
 pub fn named(part: &str) -> Vec<Mutant> {
     let has_part = |mutant: &Mutant| format!("{mutant:?}").contains(part);
     Mutant::ALL.into_iter().filter(has_part).collect()
 }
 
-/// Makes each of the mistakes, seed by seed, until it is found. Fails if one is not.
+/// Runs each mutant on successive seeds until it is detected, and prints the results. Fails if any
+/// mutant goes undetected.
 pub fn show(batch: &Batch, mutants: &[Mutant]) -> ExitCode {
     let mut all_found = true;
     for &mutant in mutants {

@@ -1,15 +1,17 @@
-//! The generator behind every choice of a run: delays, faults, workload, what a crash leaves.
+//! The random number generator behind every choice in a run: delays, faults, workload and crash
+//! outcomes.
 //!
-//! Small and our own, so that a seed means the same run on every machine and in every year.
+//! It is implemented here so that a seed yields the same run on every platform, regardless of
+//! dependency updates.
 
-/// A xoshiro256++ generator (Blackman, Vigna 2019), filled from its seed by splitmix64.
+/// A xoshiro256++ generator (Blackman, Vigna 2019), seeded with splitmix64.
 #[derive(Clone, Debug)]
 pub struct Rng {
     state: [u64; 4],
 }
 
 impl Rng {
-    /// A generator whose numbers depend on `seed` alone.
+    /// Creates a generator whose output depends only on `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let mut word = seed;
@@ -18,13 +20,14 @@ impl Rng {
         }
     }
 
-    /// A generator for one purpose, so that more choices in one place do not shift all others.
+    /// Derives an independent generator, so that extra draws in one component do not affect the
+    /// others.
     #[must_use]
     pub fn fork(&mut self) -> Self {
         Self::new(self.next_u64())
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
         let [a, b, c, d] = self.state;
         let result = a.wrapping_add(d).rotate_left(23).wrapping_add(a);
@@ -33,7 +36,7 @@ impl Rng {
         result
     }
 
-    /// A number in `[0, bound)`; 0 if `bound` is 0.
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 {
             0
@@ -42,33 +45,33 @@ impl Rng {
         }
     }
 
-    /// A number in `[low, high]`.
+    /// Returns a number in `low..=high`.
     ///
     /// # Panics
-    /// If `high` is below `low`.
+    /// Panics if `high` is less than `low`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         assert!(low <= high, "no number between {low} and {high}");
         low + self.below(high - low + 1)
     }
 
-    /// An index into something with `count` elements.
+    /// Returns a random index in `0..count`.
     ///
     /// # Panics
-    /// If there are none.
+    /// Panics if `count` is 0.
     pub fn index(&mut self, count: usize) -> usize {
         assert!(count > 0, "an index into nothing");
         usize::try_from(self.below(count as u64)).expect("below a usize")
     }
 
-    /// True in `per_mille` of 1000 cases.
+    /// Returns true with probability `per_mille / 1000`.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille
     }
 
-    /// One of `choices`.
+    /// Returns a random element of `choices`.
     ///
     /// # Panics
-    /// If there are none.
+    /// Panics if `choices` is empty.
     pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.index(choices.len())]
     }

@@ -1,4 +1,4 @@
-//! One seed from beginning to end.
+//! The entry points that run a seed to completion.
 
 use crate::checkers::Violation;
 use crate::clients::program::Program;
@@ -16,23 +16,23 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
-/// What came of a run.
+/// The result of a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// The first broken promise, if any.
+    /// The first violation, if any.
     pub violation: Option<Violation>,
-    /// What happened.
+    /// The event counters of the run.
     pub stats: Stats,
-    /// Hash of the whole story.
+    /// The hash of the event trace, for comparing runs.
     pub trace_hash: u64,
 }
 
-/// Runs a scenario with Kafka's clients, and its faults again with a state machine. `tell` prints
-/// both stories.
+/// Runs a scenario with Kafka clients. If that passes and the scenario has faults but no mutant,
+/// runs it again with a state machine. If `tell` is set, prints the trace of both runs.
 ///
-/// A failed assertion in the code under test is a violation like any other.
+/// A panic in the code under test is reported as a violation.
 #[must_use]
 pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     let mut outcome = run_once(scenario.clone(), None, tell);
@@ -57,16 +57,18 @@ pub fn run(scenario: Scenario, tell: bool) -> Outcome {
     }
 }
 
-/// Tests a state machine on simulated quorums, one for each seed.
+/// Tests a state machine on one simulated quorum per seed.
 ///
-/// Each run has a minute of crashes, partitions, lost disks and changes of the voters, with
-/// frequent snapshots. `new` makes an empty state. `command` makes a proposal from a random number,
-/// and the run chooses its timeout and its epoch. All outputs and snapshots of all nodes must equal
-/// those of a reference state, which applies the committed log without any fault.
+/// Each run simulates about a minute of crashes, partitions, disk losses and membership changes,
+/// with frequent snapshots. `new` creates an empty state machine. `command` builds a proposal from
+/// a random number; the simulator overrides its timeout and its epoch restriction. The outputs and
+/// snapshots on all nodes must equal those of a reference state machine, which applies the
+/// committed log without faults.
 ///
 /// # Panics
-/// At the first difference, error or panic. The message names the seed and the offset. That seed
-/// gives the same run again, as far as the state is deterministic.
+/// Panics if `seeds` is empty, and at the first divergence, error or panic in a run. The message
+/// names the seed and the offset. The seed reproduces the run, provided that the state machine is
+/// deterministic.
 #[track_caller]
 pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     seeds: Range<u64>,
@@ -87,7 +89,8 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
 }
 
 fn run_with_state(scenario: Scenario, subject: Box<dyn Subject>, tell: bool) -> Outcome {
-    // The leader moves the voters into the log by itself, which a lone voter could not follow.
+    // An embedded leader moves the voter set into the log automatically, which a voter that lists
+    // only itself could not follow.
     run_once(
         Scenario {
             lone_voter: None,

@@ -1,5 +1,5 @@
-//! Makes a failing run smaller, as long as it fails in the same way: fewer nodes, fewer faults,
-//! less time. What is left is what the failure needs, and can be read.
+//! Minimizes a failing run by removing nodes, faults and time for as long as the same kind of
+//! violation occurs.
 
 use crate::checkers::Violation;
 use crate::run::run;
@@ -7,10 +7,11 @@ use crate::scenario::{Cut, Scenario};
 use crate::world::queue::MS;
 use std::mem::discriminant;
 
-/// Runs that are tried at most: some seconds.
+/// The maximum number of runs to try while minimizing.
 const RUNS_MAX: usize = 200;
 
-/// The smallest run of `scenario` that was found to fail as `violation` does; with `cut` it does.
+/// Returns the smallest reduction of `scenario` found that still fails with the same kind of
+/// violation. The search starts from `cut`, which must already fail that way.
 #[must_use]
 pub fn shrink(scenario: &Scenario, cut: &Cut, violation: &Violation) -> Cut {
     let mut search = Search {
@@ -33,7 +34,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Keeps `cut` if the run still fails with it.
+    /// Adopts `cut` and returns true if the reduced run still fails in the same way.
     fn takes(&mut self, cut: Cut) -> bool {
         if self.runs_left == 0 {
             return false;
@@ -69,7 +70,7 @@ impl Search<'_> {
         }
     }
 
-    /// Leaves out halves, then quarters, down to single faults.
+    /// Tries to remove faults in chunks, halving the chunk size down to single faults.
     fn fewer_faults(&mut self) {
         let faults = self.scenario.faults.iter();
         let mut kept: Vec<usize> = faults.map(|planned| planned.number).collect();

@@ -1,20 +1,20 @@
-//! Counts of what happened, to see that the seeds try what they should.
+//! Event counters, which show that the seeds exercise what they are meant to.
 
 use crate::world::queue::{Nanos, S};
 use std::fmt;
 use std::ops::AddAssign;
 
-/// One list for the fields, their sum and their names.
+/// Generates [`Stats`], its addition and its printed labels from one list of counters.
 macro_rules! counts {
     ($($(#[doc = $doc:literal])+ $field:ident: $name:literal,)+) => {
-        /// Totals of one run or of many.
+        /// The event counters of one run, or their sum over several runs.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Stats {
-            /// Runs.
+            /// The number of seeds run.
             pub seeds: u64,
             /// Simulated time, in ns.
             pub simulated: Nanos,
-            /// Events.
+            /// The number of simulation events processed.
             pub events: u64,
             $($(#[doc = $doc])+ pub $field: u64,)+
         }
@@ -29,7 +29,8 @@ macro_rules! counts {
         }
 
         impl Stats {
-            /// What was counted, each with its name.
+            /// Returns the label and value of each counter, except `seeds`, `simulated` and
+            /// `events`.
             #[must_use]
             pub fn counts(&self) -> Vec<(&'static str, u64)> {
                 vec![$(($name, self.$field)),+]
@@ -39,85 +40,85 @@ macro_rules! counts {
 }
 
 counts! {
-    /// Things that went wrong by plan.
+    /// Planned faults that fired.
     faults: "faults",
     /// Epochs that got a leader.
     leader_changes: "leader changes",
     /// Nodes that crashed, at any time or in the middle of a disk operation.
     crashes: "crashes",
-    /// Nodes that started.
+    /// Successful node starts.
     starts: "starts",
-    /// Graceful shutdowns that came to their end.
+    /// Completed graceful shutdowns.
     shutdowns: "shutdowns",
-    /// Links that were cut and connections that were gone silently.
+    /// Network partitions, including half-open connections.
     partitions: "partitions",
-    /// Requests and answers that came a second time.
+    /// Duplicated requests and responses.
     copies: "messages that came twice",
-    /// Processes that were paused, disks and links that were slowed down.
+    /// Process pauses, disk slowdowns and link slowdowns.
     pauses: "pauses",
     /// Processes that hung until the others had committed without them.
     hangs: "hung processes",
-    /// Processes that stayed dead for as long.
+    /// Processes that stayed dead until the others had committed without them.
     deaths: "dead processes",
     /// Running nodes whose port refused connections.
     refusing_ports: "refusing ports",
-    /// Times that nodes moved to other addresses.
+    /// Faults that moved nodes to new addresses.
     moves: "moves",
-    /// Nodes that advertised an address that nobody reaches.
+    /// Nodes that advertised an unreachable address.
     wrong_addresses: "wrong addresses",
-    /// Emptied disks that were formatted with `--standalone` again.
+    /// Wiped disks that were reformatted with `--standalone`.
     wipes_standalone: "emptied disks with --standalone",
-    /// The same with `--initial-controllers`.
+    /// Wiped disks that were reformatted with `--initial-controllers`.
     wipes_initial: "emptied disks with --initial-controllers",
-    /// The same with fixed voters.
+    /// Wiped disks that were reformatted with a static voter set.
     wipes_fixed: "emptied disks with fixed voters",
-    /// The same with `quorate start`.
+    /// Wiped disks that were reformatted by `quorate start`.
     wipes_start: "emptied disks with quorate start",
-    /// Crashes and lost disks before the voters of `quorate start` are in the log.
+    /// Crashes and disk losses injected during the bootstrap of `quorate start`.
     founding_faults: "faults during a founding",
-    /// All its listed voters but one lost their disks.
+    /// Runs in which all initial voters but one were wiped at the end.
     majorities_emptied: "emptied majorities",
-    /// New quorums that list a voter of another one.
+    /// Quorums that mistakenly listed a voter of another quorum.
     misdirected_quorums: "quorums with an address of another",
-    /// Voters that started again as empty nodes that join.
+    /// Voters that restarted as joining nodes with an empty disk.
     emptied_joiners: "emptied voters that join",
-    /// Quorums that began with a backup.
+    /// Quorums restored from a backup.
     restores: "restored quorums",
     /// Starts of an older release.
     older_releases: "starts of an older release",
-    /// Nodes that were down when a policy was to be replaced.
+    /// Cleanup policy changes scheduled while a node was down.
     missed_policies: "policies replaced while a node was down",
-    /// Changes that the operator asked for right after a lasting fault.
+    /// Voter changes requested right after a node hung or died.
     changes_after_faults: "changes right after a fault",
-    /// Lulls, each with its commit.
+    /// Completed quiet periods, in which faults pause until the quorum commits.
     lulls: "commits after faults",
     /// Latest offsets that were reported and checked.
     latest_offsets: "latest offsets",
-    /// Removals of a right that were acknowledged.
+    /// Acknowledged revocations of a permission.
     removed_rights: "removed rights",
-    /// Requests that a guard has let pass.
+    /// Requests that access control allowed.
     allowed_requests: "allowed requests",
-    /// Requests that it has denied.
+    /// Requests that access control denied.
     denied_requests: "denied requests",
-    /// Connections that it has closed, because its node had not caught up.
+    /// Connections that access control closed because the node had not caught up.
     closed_connections: "connections closed by a guard",
-    /// Reads under a removed right at a node that has run since then, and has not caught up.
+    /// Reads that a lagging but running node refused after the client's permission was revoked.
     stale_reads_refused: "reads refused in a long partition",
     /// Proposals whose outputs reached their callers.
     proposals: "proposals applied",
-    /// Those with an unknown outcome.
+    /// Proposals with an unknown outcome.
     unknown_proposals: "proposals of unknown fate",
-    /// Those that were surely not committed.
+    /// Proposals reported as definitely not committed.
     refused_proposals: "proposals not committed",
-    /// Linearizable reads of a state and requests to the leader's state that were checked.
+    /// Checked linearizable state machine reads, including requests to the leader's state machine.
     state_reads: "reads of states",
-    /// Snapshots that a state has restored.
+    /// Snapshots restored by a state machine.
     state_restores: "restored states",
-    /// Nodes that started with the new program of their state.
+    /// Node upgrades to the new application version.
     upgrades: "upgraded programs",
-    /// Nodes that went back to the old one.
+    /// Node rollbacks to the old application version.
     rollbacks: "programs taken back",
-    /// Calls that raised the version of a state.
+    /// Successful calls to raise the state machine version.
     raised_versions: "raised versions",
     /// Reads by key that were checked.
     key_reads: "reads by key",
@@ -125,65 +126,65 @@ counts! {
     conditions_met: "conditions met",
     /// Conditional writes that were refused.
     conditions_failed: "conditions failed",
-    /// Heartbeats and commits of a group's member that succeeded.
+    /// Successful heartbeats and offset commits of the consumer group member.
     member_requests: "requests of a member",
-    /// Final maps of the slow reader that were checked.
+    /// Passes of the slow reader whose final key-value map was checked.
     maps: "maps of slow readers",
     /// Snapshots that removed records by age or size.
     expiries: "removals by age or size",
-    /// Clocks that jumped.
+    /// Clock jumps.
     clock_jumps: "clock jumps",
-    /// Disks that failed an operation.
+    /// Write or flush failures that were scheduled on a disk.
     disk_failures: "disk failures",
     /// Disks that were lost and replaced.
     lost_disks: "lost disks",
-    /// Changes of what the log keeps.
+    /// Successful changes of the cleanup policy or the conditional write setting.
     policy_changes: "changes of the policy",
-    /// Snapshots that were made.
+    /// Snapshots created locally.
     snapshots: "snapshots",
-    /// Snapshots that were loaded from a leader.
+    /// Snapshots downloaded from a leader.
     loaded_snapshots: "loaded snapshots",
-    /// Logs that lost their beginning.
+    /// Deletions of a log prefix.
     trims: "shortened logs",
     /// Damaged segments.
     damaged: "damaged segments",
-    /// Those that were repaired.
+    /// Repaired segments.
     repairs: "repaired segments",
     /// Damaged snapshots.
     damaged_snapshots: "damaged snapshots",
     /// Client batches that were refused because the disk was full.
     disk_full: "batches refused by full disks",
-    /// Client batches that were refused because too much was not flushed yet.
+    /// Client batches that were refused because too much data was unflushed.
     overloaded: "batches refused by busy leaders",
     /// Client batches that were acknowledged.
     acknowledged: "batches acknowledged",
-    /// Batches of idempotent producers that were sent again and were there.
+    /// Retried idempotent batches that were recognized as duplicates.
     duplicates: "duplicates",
-    /// Those whose predecessors were missing.
+    /// Idempotent batches rejected for an out-of-order sequence number or a stale producer epoch.
     out_of_order: "batches out of order",
-    /// Batches that came while the node did not know its producers yet.
+    /// Batches rejected because the node had not yet loaded its producer state.
     not_ready: "batches that came too early",
-    /// Client batches of unknown fate.
+    /// Client batches with an unknown outcome.
     unknown: "batches of unknown fate",
-    /// Batches that readers were shown.
+    /// Batches returned to readers.
     shown: "batches shown to readers",
-    /// Logs that were cut.
+    /// Log truncations.
     truncations: "truncations",
-    /// Groups that were written while the one before was flushed.
+    /// Write groups that were written while the previous group was being flushed.
     overlaps: "groups written while one was flushed",
-    /// Segments that were filled.
+    /// Segment rolls.
     rolls: "rolls",
-    /// Reads of the disk.
+    /// Log reads served from disk.
     disk_reads: "disk reads",
-    /// Durable images that were opened to see whether an acknowledgement was true.
+    /// Crash images of a disk that were recovered to verify a follower's acknowledgement.
     images_opened: "images opened",
-    /// Changes of the voters that a leader wrote for the operator.
+    /// Successful voter changes requested by the operator.
     voter_changes: "changes of voters",
     /// Changes of the voters or the policy that a leader refused.
     refused_changes: "refused changes",
-    /// Processes that ran with the id of a voter.
+    /// Stray processes that impersonated a voter.
     strays: "strays",
-    /// Messages that a replica found to conflict with what it knew.
+    /// Messages that a replica reported as conflicting with its own state.
     conflicts: "conflicts",
 }
 

@@ -1,5 +1,6 @@
-//! The state machine under test: one state for each node, and a reference that applies the
-//! committed log once. All outputs and snapshots must equal those of the reference.
+//! The state machine under test. Each node has its own instance, and a reference instance applies
+//! the committed log exactly once, without faults. All outputs and snapshots must equal the
+//! reference's.
 
 use quorate_format::{BatchHeader, Decompressor, is_state_check};
 use quorate_raft::Offset;
@@ -15,12 +16,12 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A state machine without its type. Errors are texts for its author.
+/// A type-erased state machine under test. Errors are messages for the state machine's author.
 pub(crate) trait Subject {
-    /// That of the program which `node` runs.
+    /// Returns the specification of the state machine version that `node` runs.
     fn spec(&self, node: usize) -> Spec;
     fn is_compacted(&self) -> bool;
-    /// Gives a node a new state.
+    /// Creates a fresh state machine instance for a starting node.
     fn start(&mut self, node: usize) -> Arc<Progress>;
     fn command(&self, random: u64) -> Proposal<'static>;
     fn propose(
@@ -30,12 +31,13 @@ pub(crate) trait Subject {
         proposal: &Proposal<'_>,
         time_ms: i64,
     ) -> Result<(Call, Pending<Applied<()>>), Error>;
-    /// A read of how far the state has come.
+    /// Creates a read call that returns the offset up to which the state machine has applied
+    /// proposals.
     fn read(&self, node: usize, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
     fn snapshot_now(&self, calls: &Calls) -> Result<(Call, Pending<u64>), Error>;
-    /// The end of the last proposal that any node has applied.
+    /// Returns the end offset of the latest proposal that any node has applied.
     fn newest_applied(&self) -> u64;
-    /// The reference takes the next committed batch.
+    /// Applies the next committed batch to the reference state machine.
     fn follow(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String>;
     fn carry_out(
         &mut self,
@@ -43,27 +45,28 @@ pub(crate) trait Subject {
         order: Order,
         disk: &SimDisk,
     ) -> Result<Option<Report>, String>;
-    /// The node has applied the whole log, which ends at `end`.
+    /// Compares a node's state with the reference after both have applied the whole log, which ends
+    /// at `end`.
     fn check_final(&self, node: usize, end: Offset) -> Result<(), String>;
-    /// The programs of the nodes, if the state has two versions.
+    /// Returns the state of the rolling upgrade, if the state machine has two versions.
     fn rollout(&mut self) -> Option<&mut Rollout> {
         None
     }
 }
 
-/// Which nodes run the newer of two programs.
+/// The progress of a rolling upgrade between two application versions.
 #[derive(Default)]
 pub(crate) struct Rollout {
     pub(crate) upgraded: BTreeSet<usize>,
-    /// The committed version of the log. It is 0 before the first commit.
+    /// The state machine version committed in the log, or 0 before the first commit.
     pub(crate) active: u16,
-    /// Calls that may raise the version, or may have raised it.
+    /// The number of version raise calls that have not definitely failed.
     pub(crate) raises: u32,
-    /// When the last of them was refused, in ns.
+    /// The time at which a version raise was last rejected, in ns.
     pub(crate) refused_at: Option<u64>,
 }
 
-/// A state that keeps its outputs for the check.
+/// A state machine wrapper that records outputs for comparison with the reference.
 struct Watched<S: StateMachine> {
     state: S,
     end: u64,
@@ -113,9 +116,10 @@ pub(crate) struct Typed<S: StateMachine> {
     appliers: BTreeMap<usize, Applier<Watched<S>>>,
     newest_applied: u64,
     reference: S,
-    /// Those of the reference, by the first offset of their proposals.
+    /// The reference's outputs, by the base offset of each proposal.
     outputs: BTreeMap<u64, S::Output>,
-    /// Its snapshots at the checks of the log, by their ends.
+    /// The checksum of the reference's snapshot at each state check record, by the record's end
+    /// offset.
     sums: BTreeMap<u64, Option<u32>>,
 }
 
@@ -146,7 +150,7 @@ impl<S: StateMachine> Typed<S> {
     }
 }
 
-/// The checksum of a snapshot of `state`, if it makes one.
+/// Returns the checksum of a snapshot of `state`, or `None` if it provides no snapshot.
 fn sum_of(state: &impl StateMachine) -> Result<Option<u32>, String> {
     let Some(save) = state.snapshot() else {
         return Ok(None);

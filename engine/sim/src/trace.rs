@@ -1,16 +1,17 @@
-//! The story of a run: always hashed, so that two runs of a seed can be compared; told on request.
+//! The event trace of a run. It is always hashed, so that two runs of a seed can be compared, and
+//! is printed on request.
 
 use crate::world::queue::{MS, Nanos, US};
 use std::fmt;
 
-/// Who did something.
+/// The source of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// The world.
+    /// The simulator itself.
     World,
     /// The node with this index.
     Node(usize),
-    /// A producer.
+    /// The producer with this index.
     Client(usize),
 }
 
@@ -21,7 +22,7 @@ impl From<usize> for Who {
 }
 
 impl fmt::Display for Who {
-    /// Nodes by their ids, as they call each other.
+    /// Formats the event source, showing nodes by id rather than by index.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::World => f.pad("=="),
@@ -31,7 +32,7 @@ impl fmt::Display for Who {
     }
 }
 
-/// Collects what happened.
+/// Hashes and optionally prints the events of a run.
 #[derive(Debug)]
 pub struct Trace {
     hash: u64,
@@ -39,7 +40,8 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// An empty story, printed to standard output as it happens if `tell`.
+    /// Creates an empty trace. If `tell` is set, events are printed to standard output as they
+    /// occur.
     #[must_use]
     pub fn new(tell: bool) -> Self {
         Self {
@@ -48,8 +50,8 @@ impl Trace {
         }
     }
 
-    /// Something happened, with two numbers that tell it apart. In `what` they are told where
-    /// `{a}` and `{b}` stand.
+    /// Records an event in the hash, and prints it if printing is enabled. `a` and `b` replace the
+    /// placeholders `{a}` and `{b}` in `what`.
     pub fn note(&mut self, at: Nanos, who: impl Into<Who>, what: &'static str, a: u64, b: u64) {
         let who = who.into();
         let index = match who {
@@ -67,7 +69,7 @@ impl Trace {
         }
     }
 
-    /// A line for the reader alone.
+    /// Prints a line if printing is enabled, without affecting the hash.
     pub fn say(&self, at: Nanos, who: impl Into<Who>, what: fmt::Arguments<'_>) {
         if self.tell {
             let (ms, us, who) = (at / MS, at % MS / US, who.into());
@@ -75,7 +77,7 @@ impl Trace {
         }
     }
 
-    /// The hash of everything noted so far.
+    /// Returns the hash of all events recorded so far.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.hash

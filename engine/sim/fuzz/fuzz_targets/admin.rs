@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::admin`.
+//! The libFuzzer entry point for `quorate_fuzz::admin`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::admin(data));

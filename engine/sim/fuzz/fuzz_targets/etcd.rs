@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::etcd`.
+//! The libFuzzer entry point for `quorate_fuzz::etcd`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::etcd(data));

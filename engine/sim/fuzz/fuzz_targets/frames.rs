@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::frames`.
+//! The libFuzzer entry point for `quorate_fuzz::frames`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::frames(data));

@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::node`.
+//! The libFuzzer entry point for `quorate_fuzz::node`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::node(data));

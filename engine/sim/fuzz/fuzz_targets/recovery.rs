@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::recovery`.
+//! The libFuzzer entry point for `quorate_fuzz::recovery`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::recovery(data));

@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::requests`.
+//! The libFuzzer entry point for `quorate_fuzz::requests`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::requests(data));

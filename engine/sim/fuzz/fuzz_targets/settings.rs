@@ -1,4 +1,4 @@
-//! See `quorate_fuzz::settings`.
+//! The libFuzzer entry point for `quorate_fuzz::settings`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::settings(data));

@@ -1,6 +1,8 @@
-//! What clients were told: an acknowledged batch is in the final log at its offset, a refused one
-//! is not, and no batch is in it twice. Batches of an idempotent producer, which it sends again and
-//! again, are there in its order.
+//! Checks the responses to producers against the final log.
+//!
+//! An acknowledged batch must be at its reported offset, a rejected batch must be absent, and no
+//! batch may appear twice. The batches of an idempotent producer must appear in the order of their
+//! creation, however often they were retried.
 
 use super::{LogCopy, SameMap, Violation};
 use crate::checkers::OpId;
@@ -8,54 +10,58 @@ use quorate_raft::Offset;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
-    /// The client heard nothing, or that it may or may not be there.
+    /// The client received no response, or one that leaves the outcome undetermined.
     Unknown,
     Refused,
     Acknowledged(Offset),
 }
 
-/// All batches that were ever sent.
+/// Tracks every batch that a client has sent and the outcome that was reported for it.
 #[derive(Debug, Default)]
 pub struct Acknowledged {
-    /// By content.
+    /// The id and outcome of each batch, by content hash.
     ops: SameMap<u64, (OpId, Outcome)>,
-    /// Idempotent producers by the content of their batches.
+    /// The producer of each idempotent batch, by content hash.
     in_order: SameMap<u64, usize>,
 }
 
 impl Acknowledged {
-    /// A client sends a batch with this content.
+    /// Records that a client has sent a batch with the content hash `content`.
     ///
     /// # Panics
-    /// If there is one with this content: clients never repeat themselves.
+    /// Panics if the hash was already recorded, because clients only generate unique batches.
     pub fn on_sent(&mut self, op: OpId, content: u64) {
         let before = self.ops.insert(content, (op, Outcome::Unknown));
         assert!(before.is_none(), "two batches with the same content");
     }
 
-    /// An idempotent producer makes a batch with this content. It does not give up sending it.
+    /// Records a new batch of an idempotent producer, which retries the batch until it is
+    /// acknowledged.
     pub fn on_sent_in_order(&mut self, op: OpId, content: u64, producer: usize) {
         self.on_sent(op, content);
         self.in_order.insert(content, producer);
     }
 
-    /// Its leader refused to append it. An idempotent producer sends it again.
+    /// Records that a batch was rejected. Has no effect for idempotent producers, because they
+    /// retry.
     pub fn on_refused(&mut self, op: OpId, content: u64) {
         if !self.in_order.contains_key(&content) {
             self.ops.insert(content, (op, Outcome::Refused));
         }
     }
 
-    /// A client is told that its batch is committed at `offset`; what is, will be known later.
+    /// Records that a batch was acknowledged at `offset`, and defers the check until the final log
+    /// is known.
     pub fn on_told(&mut self, op: OpId, content: u64, offset: Offset) {
         self.ops
             .insert(content, (op, Outcome::Acknowledged(offset)));
     }
 
-    /// A client is told that its batch is committed at `offset`.
+    /// Records that a batch was acknowledged at `offset`, and checks this against the committed
+    /// log.
     ///
     /// # Errors
-    /// If it is not.
+    /// Fails if the batch is not committed at that offset.
     pub fn on_acknowledged(
         &mut self,
         op: OpId,
@@ -70,10 +76,11 @@ impl Acknowledged {
         }
     }
 
-    /// The committed log, which every node has in the end.
+    /// Checks all recorded outcomes against the final committed log.
     ///
     /// # Errors
-    /// If an acknowledged batch is missing, or one is there that must not be.
+    /// Fails if an acknowledged batch is missing, or if the log contains a rejected, unknown,
+    /// duplicated or reordered batch.
     pub fn on_final(&self, log: &LogCopy) -> Result<(), Violation> {
         let mut places = SameMap::default();
         let mut newest = SameMap::default();

@@ -1,30 +1,34 @@
-//! The committed log: flushed by a majority when it becomes so, the same everywhere, never cut,
-//! never hidden again, and the only thing that readers see.
+//! Checks the committed log.
+//!
+//! A batch must be flushed by a majority before it is committed. Committed batches are identical on
+//! all nodes and are never truncated. A running node's high watermark never decreases, and readers
+//! see only committed batches.
 
 use super::{DurableLog, Entry, LogCopy, Violation};
 use quorate_raft::{Epoch, NodeId, Offset};
 use std::collections::BTreeMap;
 
-/// The committed log as all nodes together have revealed it.
+/// The committed log, reconstructed from the high watermarks that the nodes report.
 #[derive(Debug, Default)]
 pub struct Committed {
     log: LogCopy,
-    /// Per running node: the epoch of its last report, and its high watermark.
+    /// The epoch and high watermark that each running node last reported.
     high_watermarks: BTreeMap<NodeId, (Epoch, Offset)>,
 }
 
 impl Committed {
-    /// The committed log.
+    /// Returns the committed log.
     #[must_use]
     pub fn log(&self) -> &LogCopy {
         &self.log
     }
 
-    /// `node`, which is in `epoch` and whose log is `own`, says that everything below
-    /// `high_watermark` is committed. `voters`: the disks of all voters.
+    /// Records that `node`, in `epoch`, has committed its log `own` up to `high_watermark`.
+    /// `voters` yields the on-disk logs of all voters.
     ///
     /// # Errors
-    /// If it went back, if it is another log than was committed, or one that no majority has.
+    /// Fails if the high watermark decreased or is not on a batch boundary, if the batches differ
+    /// from those already committed, or if no majority has flushed them.
     pub fn on_commit<'a>(
         &mut self,
         node: NodeId,
@@ -54,7 +58,7 @@ impl Committed {
                 high_watermark,
             });
         }
-        // What was compared before is the same batch for batch, so the numbers agree as well.
+        // The prefix compared earlier is identical batch for batch, so the indices agree too.
         let news = own.from(known);
         let first = own.entries().len() - news.len();
         let committed = news.iter().take_while(|batch| batch.end <= high_watermark);
@@ -97,10 +101,10 @@ impl Committed {
         self.log.push(node, batch)
     }
 
-    /// `node` cut these batches off its log.
+    /// Checks the batches that `node` has truncated from its log.
     ///
     /// # Errors
-    /// If one of them is committed.
+    /// Fails if any of the batches is committed.
     pub fn on_cut(&self, node: NodeId, cut: &[Entry]) -> Result<(), Violation> {
         match cut
             .iter()
@@ -111,10 +115,10 @@ impl Committed {
         }
     }
 
-    /// `node` showed a batch to a reader.
+    /// Checks a batch that `node` has returned to a reader.
     ///
     /// # Errors
-    /// If it is not committed.
+    /// Fails if the batch is not committed.
     pub fn on_shown(&self, node: NodeId, shown: Entry) -> Result<(), Violation> {
         match self.log.at(shown.base) {
             Some(batch) if batch == shown => Ok(()),
@@ -126,15 +130,15 @@ impl Committed {
         }
     }
 
-    /// `node` stopped: it learns the high watermark anew.
+    /// Forgets the high watermark of a stopped node, which has to learn it again after a restart.
     pub fn on_stopped(&mut self, node: NodeId) {
         self.high_watermarks.remove(&node);
     }
 
-    /// The final log of `node`, after everything has come to rest.
+    /// Checks the log of `node` at the end of a run, once the quorum is idle.
     ///
     /// # Errors
-    /// If it is not the committed log, the whole of it and nothing else.
+    /// Fails unless the log equals the committed log.
     pub fn on_final(&self, node: NodeId, log: &LogCopy) -> Result<(), Violation> {
         if *log == self.log {
             return Ok(());

@@ -1,25 +1,25 @@
-//! An offset and an epoch name one content, everywhere and for ever.
+//! Checks log matching: an offset and an epoch identify the same batch on every node, at all times.
 
 use super::{Entry, Violation};
 use quorate_raft::{Epoch, NodeId};
 use std::collections::BTreeMap;
 
-/// Every batch that ever stood in any log.
+/// Tracks every batch that has ever been in any node's log.
 #[derive(Debug, Default)]
 pub struct Contents {
-    /// By epoch, in order of offset. They do not overlap.
+    /// The batches of each epoch, sorted by offset and non-overlapping.
     seen: BTreeMap<Epoch, Vec<Entry>>,
 }
 
 impl Contents {
-    /// `batch` is in the log of `node`.
+    /// Records that `batch` is in the log of `node`.
     ///
     /// # Errors
-    /// If one of its offsets has another content in the same epoch.
+    /// Fails if the batch overlaps a different batch of the same epoch.
     pub fn on_batch(&mut self, node: NodeId, batch: Entry) -> Result<(), Violation> {
         let seen = self.seen.entry(batch.epoch).or_default();
         let place = seen.partition_point(|other| other.base < batch.end);
-        // The last that begins below its end: any other that overlaps overlaps with this one too.
+        // If any known batch overlaps the new one, the last one that starts before its end does.
         let last = seen[..place].last().copied();
         match last.filter(|last| last.end > batch.base) {
             Some(last) if last == batch => Ok(()),

@@ -1,7 +1,9 @@
-//! What the disk of one node must still have after any crash, and what it may have at most.
+//! Checks durability: what a node's disk must contain after a crash, and what it may contain.
 //!
-//! Told by whoever carries the writes and flushes out, not by the storage code: a batch counts from
-//! the moment at which a flush of the file that holds its bytes has ended well.
+//! The input comes from the simulator code that executes writes and flushes, not from the storage
+//! code under test. A batch counts as durable once a flush of the file that holds its bytes has
+//! succeeded. A recovered log must include all durable batches, and must be a prefix of what the
+//! node had appended.
 
 use super::{Entry, LogCopy, Violation};
 use bytes::Bytes;
@@ -9,25 +11,25 @@ use quorate_raft::{Epoch, NodeId, Offset};
 use quorate_storage::BLOCK_BYTES;
 use std::collections::VecDeque;
 
-/// The log of one node, in memory and on its disk.
+/// A model of one node's log that tracks which batches are appended and which are flushed.
 #[derive(Debug, Default)]
 pub struct DurableLog {
     node: NodeId,
     appended: LogCopy,
     flushed: LogCopy,
-    /// Appended and not flushed, with their bytes.
+    /// The batches that are appended but not yet flushed, with their bytes.
     pending: VecDeque<(Entry, Bytes)>,
-    /// Byte of its block where the last batch of the last flush ends: the next write begins with
-    /// that block.
+    /// The position within its disk block at which the last flushed batch ends. The next write
+    /// starts with the same block.
     ends_at: usize,
-    /// All before it was read from the disk since it was written.
+    /// The offset below which the log has been read back from disk since it was written.
     read_to: Offset,
-    /// The log as it was before cuts whose end the disk has not reported.
+    /// Copies of the log from before each truncation that has not yet completed on disk.
     before_cuts: Vec<LogCopy>,
 }
 
 impl DurableLog {
-    /// An empty log of `node`.
+    /// Creates an empty log for `node`.
     #[must_use]
     pub fn new(node: NodeId) -> Self {
         Self {
@@ -36,7 +38,7 @@ impl DurableLog {
         }
     }
 
-    /// What was found on the disk of `node`, which does not run.
+    /// Creates a fully flushed log from the batches found on the disk of a stopped node.
     #[must_use]
     pub fn found(node: NodeId, log: LogCopy) -> Self {
         Self {
@@ -47,35 +49,37 @@ impl DurableLog {
         }
     }
 
-    /// Everything that is appended, flushed or not.
+    /// Returns all appended batches, flushed or not.
     #[must_use]
     pub fn appended(&self) -> &LogCopy {
         &self.appended
     }
 
-    /// What a crash must leave.
+    /// Returns the flushed batches, which must survive a crash.
     #[must_use]
     pub fn flushed(&self) -> &LogCopy {
         &self.flushed
     }
 
-    /// What was read from the disk at earlier starts and is still there.
+    /// Returns the prefix of the log that was read from disk at an earlier startup and has not been
+    /// truncated since.
     #[must_use]
     pub fn read_back(&self) -> LogCopy {
         self.flushed.up_to(self.read_to)
     }
 
-    /// The node appends a batch.
+    /// Records that the node has appended a batch.
     ///
     /// # Errors
-    /// If it does not continue the log.
+    /// Fails if the batch does not continue the log.
     pub fn on_append(&mut self, batch: Entry, bytes: Bytes) -> Result<(), Violation> {
         self.appended.push(self.node, batch)?;
         self.pending.push_back((batch, bytes));
         Ok(())
     }
 
-    /// The node cuts its log: from now on nothing beyond `end` has to survive. Gives what is cut.
+    /// Records the start of a truncation, after which nothing beyond `end` has to survive a crash.
+    /// Returns the removed batches.
     pub fn on_cut(&mut self, end: Offset) -> Vec<Entry> {
         self.before_cuts.push(self.appended.clone());
         self.read_to = self.read_to.min(end);
@@ -84,8 +88,8 @@ impl DurableLog {
         self.appended.cut(end)
     }
 
-    /// A snapshot that stands for `log` is to take the place of the whole log. Until it has, only
-    /// what both have must survive.
+    /// Records that the node starts to replace its whole log with a snapshot that represents `log`.
+    /// Until that completes, only the common prefix of both logs must survive a crash.
     pub fn on_replace(&mut self, log: LogCopy) {
         let shared = self.flushed.parts_from(&log);
         self.before_cuts.push(self.appended.clone());
@@ -96,7 +100,7 @@ impl DurableLog {
         self.appended = log;
     }
 
-    /// It has.
+    /// Records that a snapshot has durably replaced the log.
     pub fn on_replaced(&mut self) {
         self.before_cuts.clear();
         let end = self.pending.front().map(|(batch, _)| batch.base);
@@ -106,15 +110,16 @@ impl DurableLog {
         };
     }
 
-    /// The disk reports that the last cut is done.
+    /// Records that the latest truncation has completed on disk.
     pub fn on_cut_done(&mut self) {
         self.before_cuts.clear();
     }
 
-    /// A file was flushed into which `data` had been written before. What of it is new is durable.
+    /// Records that the written bytes `data` were flushed, and marks the pending batches among them
+    /// as durable.
     ///
     /// # Errors
-    /// If batches were written out of order.
+    /// Fails if batches were written out of order.
     pub fn on_flush(&mut self, data: &[u8]) -> Result<(), Violation> {
         let Some((_, first)) = self.pending.front() else {
             return Ok(());
@@ -133,11 +138,10 @@ impl DurableLog {
         Ok(())
     }
 
-    /// The node says to another that it has flushed everything below `end`, the last of it of
-    /// `epoch`.
+    /// Checks the node's claim to have flushed its log up to `end`, with a last batch from `epoch`.
     ///
     /// # Errors
-    /// If its disk has less, or something else.
+    /// Fails if the flushed log has no such batch.
     pub fn on_acknowledge(&self, end: Offset, epoch: Epoch) -> Result<(), Violation> {
         let last = self.flushed.at(Offset(end.0 - 1));
         let is_flushed = match last {
@@ -156,11 +160,11 @@ impl DurableLog {
         })
     }
 
-    /// The node restarted and found `recovered`, all of it durable.
+    /// Checks the log that the node recovered at a restart, and marks all of it as durable.
     ///
     /// # Errors
-    /// If something that was flushed is not there, or something is there that was not in this log,
-    /// or not in this order, when the node stopped.
+    /// Fails if a flushed batch is missing, or if `recovered` is a prefix neither of the appended
+    /// log nor of the log before an unfinished truncation.
     pub fn on_recovered(&mut self, recovered: LogCopy) -> Result<(), Violation> {
         let was_there = recovered.is_prefix_of(&self.appended)
             || self
@@ -184,7 +188,7 @@ impl DurableLog {
     }
 }
 
-/// Where a batch is in the bytes that were written, with a guess.
+/// Returns the position of `needle` in `hay`, trying the position `guess` first.
 fn position_of(needle: &[u8], hay: &[u8], guess: usize) -> Option<usize> {
     let last = hay.len().checked_sub(needle.len())?;
     let is_there = |at: &usize| hay[*at..].starts_with(needle);
@@ -201,7 +205,7 @@ mod tests {
         Bytes::from(vec![byte; 61])
     }
 
-    /// A log of three batches, the first two of them flushed.
+    /// Returns a log of three batches, of which the first two are flushed.
     fn three() -> DurableLog {
         let mut log = DurableLog::new(1);
         for (base, byte) in [(0, 1), (1, 2), (2, 3)] {
@@ -244,7 +248,7 @@ mod tests {
         let revived = log(&[all[0], entry(1, 2, 2, 9), entry(2, 3, 2, 3)]);
         assert!(cut.on_recovered(revived).is_err());
 
-        // Until the disk reports the cut, the log before it may come back.
+        // Until the truncation completes, a crash may bring back the untruncated log.
         assert_eq!(cut.on_recovered(log(&all)), Ok(()));
         let mut cut = three();
         cut.on_cut(Offset(1));

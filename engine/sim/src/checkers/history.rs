@@ -1,39 +1,40 @@
-//! Clients' histories are linearizable: there is one order of all appends, that of the log, which
-//! agrees with the clocks of those who watched.
+//! Checks that client histories are linearizable: the order of the log must agree with the
+//! real-time order that clients observed.
 //!
 //! The log is an object with two operations: append a batch, and read the batch at an offset, which
-//! waits until there is one. Since every response names an offset, no search for an order is
-//! needed: a history is linearizable if and only if no batch was known to a client, as committed,
-//! before one that stands in front of it was even sent.
+//! blocks until one exists. Every response names an offset, so there is no need to search for an
+//! order. A history is linearizable if and only if no client saw a batch as committed before a
+//! batch at a lower offset was first sent.
 
 use super::{LogCopy, SameMap, Violation};
 use crate::world::queue::Nanos;
 use quorate_raft::Offset;
 
-/// When clients did and learnt what.
+/// The times at which clients sent batches and saw them committed.
 #[derive(Debug, Default)]
 pub struct History {
-    /// By content: when a client first sent it.
+    /// The time at which each batch was first sent, by content hash.
     sent: SameMap<u64, Nanos>,
-    /// By the offset where a batch begins: when a client first knew that it is there.
+    /// The time at which a client first saw each committed batch, by base offset.
     known: SameMap<Offset, Nanos>,
 }
 
 impl History {
-    /// A client begins to append a batch with this content.
+    /// Records that a client starts to append the batch with the content hash `content`.
     pub fn on_sent(&mut self, now: Nanos, content: u64) {
         self.sent.entry(content).or_insert(now);
     }
 
-    /// A client was told of the committed batch at `base`, as its own or as a reader.
+    /// Records that a client has seen the committed batch at `base`, through an acknowledgement or
+    /// a read.
     pub fn on_known(&mut self, now: Nanos, base: Offset) {
         self.known.entry(base).or_insert(now);
     }
 
-    /// The committed log as it is in the end.
+    /// Checks the recorded history against the final committed log.
     ///
     /// # Errors
-    /// If it is in an order that contradicts what a client saw.
+    /// Fails if the order of the log contradicts what a client observed.
     pub fn on_final(&self, log: &LogCopy) -> Result<(), Violation> {
         let mut newest = (0, Offset(0));
         for batch in log.entries() {
@@ -64,7 +65,7 @@ mod tests {
         for &(base, at) in known {
             history.on_known(at, Offset(base));
         }
-        // The batch that was sent later stands first.
+        // The batch that was sent later comes first in the log.
         history.on_final(&log(&[entry(0, 2, 1, 8), entry(2, 3, 1, 7)]))
     }
 

@@ -1,39 +1,40 @@
-//! No node removes a record that the policy keeps.
+//! Checks that no node removes a record that the cleanup policy retains.
 //!
-//! The newest committed policy is in force. The checker follows what each policy allowed while it
-//! was in force. A node may remove that much at any later time, and nothing more.
+//! The newest committed policy is in force. The checker tracks how much of the log each policy
+//! allowed to be deleted or compacted while it was in force. A node may remove that much at any
+//! later time, but no more.
 
 use super::{LogCopy, SameMap, Violation};
 use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::{NodeId, Offset};
 
-/// What the policies look at in a batch.
+/// The properties of a batch that cleanup policies depend on.
 #[derive(Clone, Copy, Debug)]
 struct Batch {
     bytes: u64,
-    /// Its age counts from this time, in ms since 1970.
+    /// The time from which the batch's age is measured, in ms since the Unix epoch.
     time_ms: i64,
     policy: Option<CleanupPolicy>,
 }
 
-/// How much of the committed log the policies have given up.
+/// Tracks how much of the committed log the cleanup policies allow to be deleted or compacted.
 #[derive(Debug, Default)]
 pub struct Kept {
-    /// By content.
+    /// All appended batches, by content hash.
     batches: SameMap<u64, Batch>,
     policy: CleanupPolicy,
-    /// The end of the committed batches that were looked at.
+    /// The end offset of the committed batches processed so far.
     followed: Offset,
     /// Records before this offset may be removed by age or size.
     removable: Offset,
-    /// Bytes from `removable` to `followed`.
+    /// The size of the batches between the offsets `removable` and `followed`.
     bytes: u64,
     /// Records before this offset may be compacted.
     compactable: Offset,
 }
 
 impl Kept {
-    /// A node appends a batch. Only the first append of a batch counts.
+    /// Records an appended batch. Only the first append of each batch counts.
     pub fn on_append(
         &mut self,
         content: u64,
@@ -48,26 +49,28 @@ impl Kept {
         });
     }
 
-    /// The policy in force.
+    /// Returns the cleanup policy in force.
     #[must_use]
     pub fn policy(&self) -> CleanupPolicy {
         self.policy
     }
 
-    /// Whether any policy has compacted the log.
+    /// Returns whether any part of the log was committed under the `compact` policy.
     #[must_use]
     pub fn is_compacted(&self) -> bool {
         self.compactable > Offset(0)
     }
 
-    /// Records before this offset may be removed by age or size.
+    /// Returns the offset below which records may be removed by age or size.
     #[must_use]
     pub fn removable(&self) -> Offset {
         self.removable
     }
 
-    /// Takes what was committed since the last call. `now_ms` is the time of a majority, and
-    /// `appended` the log of one node: its uncommitted batches count for the size too.
+    /// Processes the batches committed since the last call.
+    ///
+    /// `now_ms` is the wall-clock time according to a majority of the voters. `appended` is one
+    /// node's log, whose uncommitted batches also count towards the size limit.
     pub fn follow(&mut self, committed: &LogCopy, appended: &LogCopy, now_ms: i64) {
         self.expire(committed, appended, now_ms);
         for entry in committed.from(self.followed) {
@@ -106,15 +109,16 @@ impl Kept {
         }
     }
 
-    /// `node` has a snapshot that ends at `end`. It has no records before `first`, and the later
-    /// ones are compacted.
+    /// Checks a snapshot of `node` that drops the records before `first` and compacts those from
+    /// `first` to `end`.
     ///
     /// # Errors
-    /// If no policy allowed that.
+    /// Fails if no policy allowed the removal or the compaction.
     pub fn on_snapshot(&self, node: NodeId, first: Offset, end: Offset) -> Result<(), Violation> {
         let (to, allowed) = match first > self.removable || first >= end {
             true => (first, self.removable),
-            // A leader compacts what a damaged replica has removed, to make it a snapshot.
+            // To build a snapshot for a damaged replica, a leader compacts the range that the
+            // replica has removed.
             false => (end, self.compactable.max(self.removable)),
         };
         match to <= allowed {
@@ -129,7 +133,7 @@ mod tests {
     use super::super::log_copy::tests::{entry, log};
     use super::*;
 
-    /// One batch of 100 bytes for each policy, a second apart.
+    /// Builds a log with one 100-byte batch per element of `policies`, one second apart.
     fn kept(policies: &[Option<CleanupPolicy>]) -> (Kept, LogCopy) {
         let (mut kept, mut entries) = (Kept::default(), Vec::new());
         for (base, policy) in (0..).zip(policies) {

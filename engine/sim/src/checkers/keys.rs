@@ -1,29 +1,31 @@
-//! Reads by key and conditional writes are linearizable, in the order of the log.
+//! Checks that key reads and conditional writes are linearizable in log order.
 //!
-//! The condition of a committed write held just before it. A read, and the actual offset in a
-//! refusal, were true at some committed offset between the request and the response.
+//! The condition of a committed write must have held immediately before the write. The result of a
+//! read, and the actual offset reported for a failed condition, must have been true at some
+//! committed offset between the request and the response.
 
 use super::{LogCopy, SameMap, States, Violation};
 use quorate_raft::Offset;
 use std::ops::RangeInclusive;
 
-/// A key, and the offset of its value. `None`: it is absent.
+/// A key and the offset of its current value, or `None` if the key is absent.
 pub type KeyAt = ([u8; 8], Option<Offset>);
 
-/// The conditions of all writes, by their content.
+/// The condition of each conditional write, by the content hash of its batch.
 #[derive(Debug, Default)]
 pub struct Keys(SameMap<u64, KeyAt>);
 
 impl Keys {
-    /// A client sends a write that expects this state.
+    /// Records a conditional write and the key state that it expects.
     pub fn on_sent(&mut self, content: u64, expected: KeyAt) {
         self.0.insert(content, expected);
     }
 
-    /// A client hears of a state. Retention may have removed the values before `removable`.
+    /// Checks a key state that was reported to a client. A value below `removable` may be reported
+    /// as absent, because retention may have removed it.
     ///
     /// # Errors
-    /// If the key had it at none of these ends of the committed log.
+    /// Fails if the key did not have that state at any log end offset in `ends`.
     pub fn check(
         (key, found): KeyAt,
         ends: RangeInclusive<Offset>,
@@ -41,10 +43,10 @@ impl Keys {
         }
     }
 
-    /// The committed log as it is in the end.
+    /// Checks all conditional writes in the final committed log.
     ///
     /// # Errors
-    /// If it has a write whose condition did not hold.
+    /// Fails if a write was committed although its condition did not hold.
     pub fn on_final(
         &self,
         log: &LogCopy,

@@ -1,22 +1,22 @@
-//! At most one leader per epoch, ever; and what is of older epochs is committed by a leader only
-//! together with something of its own (KIP-595, Fetch, step 3), since it could still be
-//! overwritten.
+//! Checks that each epoch has at most one leader, and that a leader commits records of older epochs
+//! only together with a record of its own epoch (KIP-595, Fetch, step 3). Until then, the older
+//! records could still be overwritten.
 
 use super::{Entry, Violation};
 use quorate_raft::{Epoch, NodeId};
 use std::collections::BTreeMap;
 
-/// Who led which epoch.
+/// Tracks the leader of each epoch.
 #[derive(Debug, Default)]
 pub struct Leaders {
     by_epoch: BTreeMap<Epoch, NodeId>,
 }
 
 impl Leaders {
-    /// `node` says that it leads `epoch`. Whether that epoch has its leader only now.
+    /// Records that `node` leads `epoch`. Returns true if the epoch had no known leader before.
     ///
     /// # Errors
-    /// If another node led it.
+    /// Fails if another node has led the epoch.
     pub fn on_leader(&mut self, node: NodeId, epoch: Epoch) -> Result<bool, Violation> {
         match self.by_epoch.insert(epoch, node) {
             Some(first) if first != node => Err(Violation::TwoLeaders {
@@ -28,10 +28,10 @@ impl Leaders {
         }
     }
 
-    /// The leader of `epoch` commits its log up to `last`, inclusive.
+    /// Checks a commit by the leader of `epoch`, where `last` is the last committed batch.
     ///
     /// # Errors
-    /// If that is of an older epoch.
+    /// Fails if that batch is from an older epoch.
     pub fn on_commit(
         &self,
         node: NodeId,

@@ -1,13 +1,13 @@
-//! A leader that no majority follows gives up, so that clients look for another one.
+//! Checks that a leader resigns when it loses its majority, so that clients look for a new one.
 //!
-//! How long it may take is known from outside: within twice its patience (1.5 fetch timeouts) so
-//! many voters must have fetched that they are a majority with the leader.
+//! Within twice the check-quorum timeout (which is 1.5 fetch timeouts), enough voters must have
+//! fetched to form a majority with the leader.
 
 use super::Violation;
 use quorate_raft::{Epoch, Instant, NodeId};
 use std::collections::BTreeMap;
 
-/// Who leads, and when voters fetched from it, by its own clock.
+/// Tracks when each leader last received a Fetch from each voter, by the leader's own clock.
 #[derive(Debug, Default)]
 pub struct Leaderships {
     by_leader: BTreeMap<NodeId, Leadership>,
@@ -21,23 +21,24 @@ struct Leadership {
 }
 
 impl Leaderships {
-    /// `voter` fetched from `leader`.
+    /// Records that `voter` has fetched from `leader`.
     pub fn on_fetch(&mut self, now: Instant, leader: NodeId, voter: NodeId) {
         if let Some(leadership) = self.by_leader.get_mut(&leader) {
             leadership.fetched.insert(voter, now);
         }
     }
 
-    /// `node` stopped. One that had not begun its epoch may win it again.
+    /// Forgets the leadership of a stopped node. A node that stopped before it began its epoch may
+    /// win the same epoch again.
     pub fn on_stopped(&mut self, node: NodeId) {
         self.by_leader.remove(&node);
     }
 
-    /// After a turn, `leader` is in office in `epoch`. Of the other voters `others_needed` make a
-    /// majority with it; `patience_ms` is how long it waits for them.
+    /// Checks a node that still leads `epoch` after an iteration. `others_needed` is the number of
+    /// other voters it needs for a majority, and `patience_ms` is its check-quorum timeout.
     ///
     /// # Errors
-    /// If it should have given up.
+    /// Fails if the leader should have resigned.
     pub fn on_leads(
         &mut self,
         now: Instant,

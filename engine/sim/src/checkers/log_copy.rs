@@ -1,32 +1,33 @@
-//! A plain copy of a log: its batches by offset, epoch and content. Nothing is ever left out.
+//! An in-memory model of a log, unaffected by retention and compaction.
 
 use super::Violation;
 use crate::checkers::Entry;
 use quorate_raft::{Epoch, NodeId, Offset};
 
-/// A log from offset 0.
+/// A model of a log that holds a summary of every batch from offset 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogCopy {
     entries: Vec<Entry>,
 }
 
 impl LogCopy {
-    /// The batches, in order.
+    /// Returns the batches in offset order.
     #[must_use]
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    /// Log end offset (exclusive).
+    /// Returns the log end offset (exclusive).
     #[must_use]
     pub fn end(&self) -> Offset {
         self.entries.last().map_or(Offset(0), |entry| entry.end)
     }
 
-    /// Adds a batch of `node`'s log.
+    /// Appends a batch. `node` names the log's owner in the error.
     ///
     /// # Errors
-    /// If it does not begin at the end, or its epoch goes back.
+    /// Fails if the batch is empty, does not start at the log end, or has a lower epoch than the
+    /// last batch.
     pub fn push(&mut self, node: NodeId, batch: Entry) -> Result<(), Violation> {
         let epoch = self.entries.last().map_or(Epoch(0), |last| last.epoch);
         if batch.base != self.end() || batch.end <= batch.base || batch.epoch < epoch {
@@ -40,7 +41,7 @@ impl LogCopy {
         Ok(())
     }
 
-    /// The batches that end at or before `end`.
+    /// Returns a copy with only the batches that end at or before `end`.
     #[must_use]
     pub fn up_to(&self, end: Offset) -> Self {
         Self {
@@ -48,13 +49,14 @@ impl LogCopy {
         }
     }
 
-    /// Cuts the log to `end`; the batches cut off, those that `end` lies in among them.
+    /// Truncates the log to `end` and returns the removed batches. A batch that straddles `end` is
+    /// removed entirely.
     pub fn cut(&mut self, end: Offset) -> Vec<Entry> {
         self.entries.split_off(self.ended(end))
     }
 
-    /// How many batches end at or before `end`. Most that is asked of a log is about its newest
-    /// batches, so they are looked at first.
+    /// Returns how many batches end at or before `end`. Most lookups concern the newest batches, so
+    /// those are searched first.
     fn ended(&self, end: Offset) -> usize {
         const NEWEST: usize = 16;
         let newest = self.entries.len().saturating_sub(NEWEST);
@@ -63,7 +65,7 @@ impl LogCopy {
         first + self.entries[first..].partition_point(|entry| entry.end <= end)
     }
 
-    /// The batch that holds `offset`.
+    /// Returns the batch that contains `offset`.
     #[must_use]
     pub fn at(&self, offset: Offset) -> Option<Entry> {
         self.entries
@@ -72,7 +74,7 @@ impl LogCopy {
             .filter(|entry| entry.base <= offset)
     }
 
-    /// Where the batch with this content begins.
+    /// Returns the base offset of the batch with the content hash `content`.
     #[must_use]
     pub fn offset_of(&self, content: u64) -> Option<Offset> {
         let found = self.entries.iter().rev();
@@ -80,19 +82,19 @@ impl LogCopy {
         found.next().map(|entry| entry.base)
     }
 
-    /// The batches from the one that holds `from`.
+    /// Returns the batch that contains the offset `from` and all later batches.
     #[must_use]
     pub fn from(&self, from: Offset) -> &[Entry] {
         &self.entries[self.ended(from)..]
     }
 
-    /// Whether this log is the beginning of `other`.
+    /// Returns whether this log is a prefix of `other`.
     #[must_use]
     pub fn is_prefix_of(&self, other: &Self) -> bool {
         other.entries.starts_with(&self.entries)
     }
 
-    /// Where two logs part: the end of what they share.
+    /// Returns the end offset of the longest common prefix of this log and `other`.
     #[must_use]
     pub fn parts_from(&self, other: &Self) -> Offset {
         let pairs = self.entries.iter().zip(&other.entries);

@@ -1,8 +1,8 @@
-//! A reader's final map is right: a reader that applies all records up to the end of a compacted
-//! log has the same keys and values as one that saw every record.
+//! Checks that a reader of a compacted log ends up with the same keys and values as a reader that
+//! saw every record.
 //!
-//! Only a value that the reader has held for longer than `delete.retention.ms` may miss its
-//! tombstone.
+//! The reader may miss a tombstone only if it read the deleted value at least `delete.retention.ms`
+//! ago.
 
 use super::states::records_of;
 use super::{States, Violation};
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 pub struct ReaderMap {
     /// The offset at which the reader began.
     start: Offset,
-    /// The offset of each value, and when the reader asked for it.
+    /// The offset of each key's value, and the time at which the reader requested it.
     values: BTreeMap<Vec<u8>, (Offset, Nanos)>,
 }
 
 impl ReaderMap {
-    /// An empty map of a reader that begins at `start`.
+    /// Creates an empty map for a reader that starts at offset `start`.
     #[must_use]
     pub fn new(start: Offset) -> Self {
         Self {
@@ -29,7 +29,8 @@ impl ReaderMap {
         }
     }
 
-    /// The reader applies a client's batch. It asked for the records from `from` on at `asked_at`.
+    /// Applies the records of a data batch, skipping those below `from`. `asked_at` is the time at
+    /// which the reader sent its request.
     pub fn on_batch(&mut self, asked_at: Nanos, from: Offset, batch: &[u8]) {
         let records = records_of(batch).into_iter();
         for (offset, (key, value)) in records.filter(|(offset, _)| *offset >= from) {
@@ -40,10 +41,11 @@ impl ReaderMap {
         }
     }
 
-    /// The reader has finished at `end`. Tombstones are promised for `promised` after a read.
+    /// Checks the map once the reader has reached `end`. After a value is read, its tombstone is
+    /// guaranteed to be available for the duration `promised`.
     ///
     /// # Errors
-    /// If the map lacks a value, has an older one, or missed a promised tombstone.
+    /// Fails if a value is missing or stale, or if the reader missed a guaranteed tombstone.
     pub fn on_finished(
         &self,
         now: Nanos,
@@ -80,7 +82,8 @@ mod tests {
     use quorate_format::{BatchBuilder, NewRecord, stamp};
     use quorate_raft::Epoch;
 
-    /// A value of one key at offset 0, another one at 1, and its tombstone at 2.
+    /// Checks a reader that saw only the offsets in `read`. The log has two values of one key at
+    /// offsets 0 and 1, and the key's tombstone at offset 2.
     fn finish(read: &[usize], end: i64, now: Nanos) -> Result<(), Violation> {
         let mut states = States::default();
         let mut map = ReaderMap::default();

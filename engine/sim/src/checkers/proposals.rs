@@ -1,5 +1,6 @@
-//! Each proposal is committed at most once and in its node's order, and its caller hears the truth.
-//! The time in a batch names its proposal.
+//! Checks that each proposal is committed at most once, in the order in which its node proposed it,
+//! and that the caller receives the correct result. Each proposal has a unique timestamp, which
+//! identifies its batch in the log.
 
 use quorate_state::Error;
 use std::collections::BTreeMap;
@@ -12,16 +13,17 @@ struct Proposed {
     is_refused: bool,
 }
 
-/// All proposals that were made.
+/// Tracks every proposal and its outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Proposals {
     all: BTreeMap<i64, Proposed>,
-    /// The last committed one of each node.
+    /// The timestamp of each node's last committed proposal.
     newest: BTreeMap<usize, i64>,
 }
 
 impl Proposals {
-    /// Returns the time of a new proposal: `now_ms`, or the next one that is free.
+    /// Registers a proposal and returns the unique timestamp that identifies it, which is at least
+    /// `now_ms`.
     pub(crate) fn on_proposed(
         &mut self,
         node: usize,

@@ -1,34 +1,35 @@
-//! Reads of the latest offset are linearizable: a response covers every record that any client knew
-//! when the request was sent, and nothing that is not committed.
+//! Checks that reads of the latest offset are linearizable. A response must cover every record that
+//! any client had seen when the request was sent, and no uncommitted record.
 //!
-//! No pause, partition or clock excuses an older response.
+//! This must hold under any pause, partition or clock fault.
 
 use super::{LogCopy, Violation};
 use quorate_raft::{NodeId, Offset};
 
-/// How much of the log the clients know.
+/// Tracks the highest offset that any client has seen committed.
 #[derive(Debug, Default)]
 pub struct Reads {
     known: Offset,
 }
 
 impl Reads {
-    /// The end of what any client knows to be committed (exclusive).
+    /// Returns the highest end offset that any client has seen committed.
     #[must_use]
     pub fn known(&self) -> Offset {
         self.known
     }
 
-    /// A client learns that the log is committed up to `end`.
+    /// Records that a client has seen the log committed up to `end`.
     pub fn on_known(&mut self, end: Offset) {
         self.known = self.known.max(end);
     }
 
-    /// `node` reports `end` as the latest offset. Clients knew the log up to `known` when the
-    /// request was sent.
+    /// Checks that `end`, which `node` reported, is a valid latest offset. `known` is the highest
+    /// end offset that clients had seen when the request was sent.
     ///
     /// # Errors
-    /// If `end` hides a known record, or is not committed. It must hide control records at the end.
+    /// Fails if `end` excludes a data record below `known`, exceeds the committed log, or directly
+    /// follows a control record.
     pub fn on_latest(
         &mut self,
         node: NodeId,

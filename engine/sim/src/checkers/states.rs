@@ -1,5 +1,7 @@
-//! The state that a log stands for: the latest record of each key. A snapshot of a compacted log
-//! has to say the same as all records before its end.
+//! Checks snapshots and compaction against a record-level model of the committed log.
+//!
+//! A log represents a state: the latest record of each key. A snapshot of a compacted log must
+//! represent the same state as all the records before its end offset.
 
 use super::{LogCopy, SameMap, Violation};
 use quorate_format::{BatchHeader, CommittedOffset, Decompressor, batches, group_offset_in};
@@ -7,32 +9,32 @@ use quorate_raft::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use quorate_storage::{DerivedState, GroupOffsets, ProducerBatch, SequenceCheck};
 use std::collections::BTreeMap;
 
-/// A record without its place: its key, and a sum of its value. `None` deletes the key.
+/// A record's key and the hash of its value, or `None` for a tombstone.
 pub(super) type Record = (Vec<u8>, Option<u64>);
 
-/// The latest record of each key, and where it stands.
+/// The offset and value hash of the latest record of each key.
 pub type State = BTreeMap<Vec<u8>, (Offset, Option<u64>)>;
 
-/// The records behind all batches.
+/// A record-level model of the committed log, used to check snapshots and compacted reads.
 #[derive(Debug, Default)]
 pub struct States {
-    /// Of each batch of a client, by its content.
+    /// The records of each client batch, by content hash.
     sent: SameMap<u64, Vec<Record>>,
-    /// Its numbers, if its producer is idempotent.
+    /// The producer id, epoch and sequence numbers of each idempotent batch, by content hash.
     numbers: SameMap<u64, ProducerBatch>,
-    /// The committed ones of those, and where they end.
+    /// The committed idempotent batches, with their end offsets.
     numbered: Vec<(Offset, ProducerBatch)>,
-    /// The committed records by their offsets. `None`: a leader's.
+    /// The committed records, indexed by offset. Control records are `None`.
     committed: Vec<Option<Record>>,
-    /// For each of them, the offset of the next record with its key.
+    /// The offset of the next record with the same key, for each committed record.
     replaced_at: Vec<Option<Offset>>,
-    /// The records of each key among them.
+    /// The offsets of each key's committed records.
     by_key: BTreeMap<Vec<u8>, Vec<Offset>>,
-    /// Ends of snapshots, and the true times at which they were made, in ms.
+    /// The end offset of each snapshot and its true creation time in ms.
     made: Vec<(Offset, i64)>,
-    /// The bytes of each snapshot that a node made, as a sum.
+    /// The hash of each snapshot file, by node and snapshot id.
     files: BTreeMap<(NodeId, Offset, Epoch), u64>,
-    /// The offsets of consumer groups that any node has appended, by the content of their batch.
+    /// The consumer group offsets that any node has appended, by the content hash of their batch.
     group_offsets: BTreeMap<u64, (String, Option<CommittedOffset>)>,
 }
 
@@ -45,7 +47,7 @@ fn place_of(offset: Offset) -> usize {
     usize::try_from(offset.0).expect("an offset of a committed record")
 }
 
-/// The records of a batch with their offsets.
+/// Returns the records of a batch with their offsets.
 pub(super) fn records_of(batch: &[u8]) -> Vec<(Offset, Record)> {
     let mut decompressor = Decompressor::new();
     let records = decompressor.records(batch).expect("checked batches");
@@ -59,7 +61,7 @@ pub(super) fn records_of(batch: &[u8]) -> Vec<(Offset, Record)> {
 }
 
 impl States {
-    /// A client sends a batch.
+    /// Records the contents of a batch that a client has sent.
     pub fn on_sent(&mut self, content: u64, batch: &[u8]) {
         let header = BatchHeader::parse(batch).expect("a checked batch");
         if let Some(numbers) = ProducerBatch::of(&header) {
@@ -70,13 +72,13 @@ impl States {
             .insert(content, records.map(|(_, record)| record).collect());
     }
 
-    /// A node appends a control batch.
+    /// Records the consumer group offset in an appended control batch, if it has one.
     pub fn on_control(&mut self, content: u64, batch: &[u8]) {
         self.group_offsets
             .extend(group_offset_in(batch).map(|change| (content, change)));
     }
 
-    /// The offsets of consumer groups at the end of `log`.
+    /// Returns the consumer group offsets as of the end of `log`.
     #[must_use]
     pub fn groups_of(&self, log: &LogCopy) -> GroupOffsets {
         let mut groups = GroupOffsets::default();
@@ -88,7 +90,7 @@ impl States {
         groups
     }
 
-    /// Takes what was committed since the last call.
+    /// Processes the batches committed since the last call.
     pub fn follow(&mut self, log: &LogCopy) {
         let known = Offset(i64::try_from(self.committed.len()).expect("small logs"));
         for entry in log.from(known) {
@@ -116,7 +118,8 @@ impl States {
         self.committed.get(index)?.as_ref()
     }
 
-    /// The offset of the value that `key` has after the records before `end`.
+    /// Returns the offset of the value that `key` has as of log end offset `end`, or `None` if the
+    /// key is absent or deleted.
     #[must_use]
     pub fn value_before(&self, key: &[u8], end: Offset) -> Option<Offset> {
         let offsets = self.by_key.get(key)?;
@@ -124,13 +127,13 @@ impl States {
         self.at(last)?.1.map(|_| last)
     }
 
-    /// Whether the record at `offset` has this value.
+    /// Returns whether the record at `offset` has the given value.
     #[must_use]
     pub fn has_value(&self, offset: Offset, value: Option<&[u8]>) -> bool {
         self.at(offset).and_then(|record| record.1) == value.map(sum)
     }
 
-    /// What the committed records from `start` to `end` stand for.
+    /// Returns the latest committed record of each key in the offset range `start..end`.
     #[must_use]
     pub fn state_between(&self, start: Offset, end: Offset) -> State {
         let mut state = State::new();
@@ -144,7 +147,7 @@ impl States {
         state
     }
 
-    /// What a run of batches stands for.
+    /// Returns the latest record of each key in the encoded batches `bytes`.
     #[must_use]
     pub fn state_in(bytes: &[u8]) -> State {
         let mut state = State::new();
@@ -159,10 +162,10 @@ impl States {
         state
     }
 
-    /// `node` made the snapshot `id` at `now_ms`. `bytes`: all of the file.
+    /// Records that `node` created the snapshot `id` at `now_ms`, with the file contents `bytes`.
     ///
     /// # Errors
-    /// If it had another one with this id.
+    /// Fails if the node has already created a different snapshot with this id.
     pub fn on_made(
         &mut self,
         node: NodeId,
@@ -180,17 +183,17 @@ impl States {
         }
     }
 
-    /// The snapshots of `node` are gone with its disk, or it loads another.
+    /// Forgets the snapshot files of a node that has lost its disk or is loading another snapshot.
     pub fn forget_files(&mut self, node: NodeId) {
         self.files.retain(|(other, ..), _| *other != node);
     }
 
-    /// `node` has a snapshot of the records from `first` to `end`. It stands for `found`, and was
-    /// made at `now_ms`. Tombstones stay for `tombstones_ms`, from the first snapshot on that has
-    /// them.
+    /// Checks the state `found` in a snapshot that `node` created at `now_ms` for the offsets
+    /// `first..end`. A tombstone may be missing once `tombstones_ms` have passed since the first
+    /// snapshot that covered it.
     ///
     /// # Errors
-    /// If all records before `end` stand for something else.
+    /// Fails if the committed records in that range yield a different state.
     pub fn check_snapshot(
         &self,
         node: NodeId,
@@ -222,10 +225,10 @@ impl States {
         }
     }
 
-    /// The snapshot of `node` that ends at `end` says this of idempotent producers.
+    /// Checks the idempotent producer state in the snapshot of `node` that ends at `end`.
     ///
     /// # Errors
-    /// If it does not know the last batch of one of them.
+    /// Fails if the state lacks the last batch of any producer.
     pub fn check_producers(
         &self,
         node: NodeId,
@@ -251,11 +254,12 @@ impl States {
         Ok(())
     }
 
-    /// `node` shows a reader at `from` a batch of a compacted log: its records are committed, and
-    /// those that it leaves out stand for nothing any more. Where it ends.
+    /// Checks a compacted batch that `node` returned to a reader at offset `from`. Returns the
+    /// batch's end offset.
     ///
     /// # Errors
-    /// If not.
+    /// Fails if a record differs from the committed one, or if the latest value of a key was
+    /// skipped.
     pub fn check_shown(
         &self,
         node: NodeId,
@@ -276,10 +280,10 @@ impl States {
         Ok(header.end_offset())
     }
 
-    /// The records from `from` to `to` stand for nothing any more.
+    /// Checks that compaction was allowed to remove all records in `from..to`.
     ///
     /// # Errors
-    /// If not.
+    /// Fails if the range contains the latest value of a key.
     pub fn check_gap(&self, node: NodeId, from: Offset, to: Offset) -> Result<(), Violation> {
         let is_live = |offset: &Offset| match self.at(*offset) {
             Some((_, Some(_))) => self.replaced_at[place_of(*offset)].is_none(),

@@ -1,131 +1,131 @@
-//! What a checker found.
+//! The failures that the checkers report.
 
 use super::{Entry, OpId};
 use quorate_raft::{Epoch, ErrorCode, NodeId, Offset};
 
-/// A promise that was broken.
+/// A violation of a safety or liveness guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    /// Two replicas led one epoch.
+    /// Two replicas led the same epoch.
     #[error("epoch {epoch} was led by {first} and by {second}")]
     TwoLeaders {
-        /// The epoch.
+        /// The epoch that had two leaders.
         epoch: Epoch,
-        /// Who led it first.
+        /// The first leader of the epoch.
         first: NodeId,
-        /// Who else did.
+        /// The second leader of the epoch.
         second: NodeId,
     },
-    /// A process won an election that another one with the same voter id did not stand for.
+    /// A stray process that impersonates a voter won an election.
     #[error("a stray process with the id of voter {voter} led epoch {epoch}")]
     StrayLeads {
-        /// The id.
+        /// The voter id that the process used.
         voter: NodeId,
-        /// The epoch.
+        /// The epoch that the process led.
         epoch: Epoch,
     },
-    /// A voter gave its vote of one epoch twice.
+    /// A voter voted for two candidates in the same epoch.
     #[error("voter {voter} voted in epoch {epoch} for {first} and for {second}")]
     VotedTwice {
-        /// The voter.
+        /// The node that voted twice.
         voter: NodeId,
-        /// The epoch.
+        /// The epoch of both votes.
         epoch: Epoch,
-        /// Who had its vote first.
+        /// The candidate that received the first vote.
         first: NodeId,
-        /// Who had it as well.
+        /// The candidate that received the second vote.
         second: NodeId,
     },
-    /// A vote left before it was on the voter's disk.
+    /// A voter sent its vote before persisting it.
     #[error(
         "voter {voter} reported its vote for {candidate} in epoch {epoch} before the vote was \
          durable"
     )]
     VoteNotDurable {
-        /// The voter.
+        /// The node that voted.
         voter: NodeId,
-        /// The epoch.
+        /// The epoch of the vote.
         epoch: Epoch,
-        /// Whom it voted for.
+        /// The candidate that received the vote.
         candidate: NodeId,
     },
-    /// The epoch that a disk holds went back.
+    /// A node's persisted epoch decreased.
     #[error("the election of node {node} went back from epoch {from} to {to}")]
     ElectionWentBack {
-        /// Whose disk.
+        /// The node whose epoch decreased.
         node: NodeId,
-        /// What it held.
+        /// The previously persisted epoch.
         from: Epoch,
-        /// What it holds now.
+        /// The newly persisted epoch.
         to: Epoch,
     },
     /// An epoch began without a candidate.
     #[error("node {node} entered epoch {epoch}, but no candidate had started that epoch")]
     EpochFromNowhere {
-        /// Whose disk held it first.
+        /// The first node that persisted the epoch.
         node: NodeId,
-        /// The epoch.
+        /// The epoch that had no candidate.
         epoch: Epoch,
     },
-    /// A leader stays in office though no majority follows it.
+    /// A leader failed to resign after losing its majority.
     #[error(
         "node {leader} still leads epoch {epoch}, although no majority has fetched from it for a \
          long time"
     )]
     LeadsAlone {
-        /// Who.
+        /// The leader that should have resigned.
         leader: NodeId,
-        /// Its epoch.
+        /// The leader's epoch.
         epoch: Epoch,
     },
-    /// In good conditions a leader was deposed.
+    /// A leader was deposed although no fault was active.
     #[error("epoch {from} ended and epoch {to} began, although no fault was injected")]
     Restless {
-        /// The epoch in which all was well.
+        /// The epoch of the deposed leader.
         from: Epoch,
-        /// The one after it.
+        /// The new epoch.
         to: Epoch,
     },
-    /// An offset and an epoch name two contents.
+    /// Two different batches have the same offset and epoch.
     #[error("offset {offset} of epoch {epoch} contains {first:?}, but {second:?} on node {node}")]
     TwoContents {
-        /// The offset.
+        /// The first offset that both batches contain.
         offset: Offset,
-        /// The epoch.
+        /// The epoch of both batches.
         epoch: Epoch,
-        /// The batch that was there first.
+        /// The batch that was seen first.
         first: Entry,
-        /// The other one.
+        /// The conflicting batch.
         second: Entry,
-        /// Who has the other one.
+        /// The node that has the conflicting batch.
         node: NodeId,
     },
-    /// A log does not go on where it ends.
+    /// A batch does not continue the log at its end offset.
     #[error("node {node} appended {batch:?} to a log that ends at {end}")]
     NotContiguous {
-        /// Whose log.
+        /// The node that owns the log.
         node: NodeId,
-        /// Its end (exclusive).
+        /// The log end offset (exclusive).
         end: Offset,
-        /// What was appended.
+        /// The batch that does not fit.
         batch: Entry,
     },
-    /// A replica said that it has flushed what its disk does not have.
+    /// A replica acknowledged records that it had not flushed.
     #[error(
         "node {node} acknowledged offset {acknowledged} of epoch {epoch}, but its disk ends at \
          {durable}"
     )]
     AcknowledgedUnflushed {
-        /// Who.
+        /// The replica that sent the acknowledgement.
         node: NodeId,
         /// The fetch offset (exclusive).
         acknowledged: Offset,
-        /// The epoch that it claims before it.
+        /// The last fetched epoch that the replica claimed.
         epoch: Epoch,
-        /// What is durable (exclusive).
+        /// The end offset of the replica's flushed log.
         durable: Offset,
     },
-    /// A leader takes for acknowledged what the replica's disk does not have.
+    /// A leader counts records as acknowledged that the replica has not flushed.
     #[error(
         "leader {leader} counts records up to {acknowledged} as acknowledged by {replica}, whose \
          disk ends at {durable}"
@@ -133,162 +133,162 @@ pub enum Violation {
     CreditedTooMuch {
         /// The leader.
         leader: NodeId,
-        /// Who is to have acknowledged.
+        /// The replica whose progress the leader overestimates.
         replica: NodeId,
-        /// What the leader believes (exclusive).
+        /// The end offset that the leader counts as acknowledged.
         acknowledged: Offset,
-        /// What is durable (exclusive).
+        /// The end offset of the replica's flushed log.
         durable: Offset,
     },
-    /// A restarted node lacks what its disk had flushed, or has what it never had.
+    /// A restarted node lost flushed records, or recovered records that were not in its log.
     #[error(
         "node {node} recovered its log up to {recovered}, but had flushed it up to {durable}; the \
          logs differ from {at} on"
     )]
     RecoveredWrongly {
-        /// Who.
+        /// The restarted node.
         node: NodeId,
         /// End of the recovered log (exclusive).
         recovered: Offset,
-        /// What was durable (exclusive).
+        /// The end offset of the flushed log before the restart.
         durable: Offset,
-        /// Where they part.
+        /// The offset at which the recovered log diverges from the appended log.
         at: Offset,
     },
-    /// A restarted node does not know what its quorum-state file had.
+    /// A restarted node recovered a different election state than it had persisted.
     #[error("node {node} recovered a different election than it had persisted")]
     RecoveredWrongElection {
-        /// Who.
+        /// The restarted node.
         node: NodeId,
     },
-    /// A node does not open a log that no worse than a crash happened to.
+    /// A node refused to open its log after an ordinary crash.
     #[error("node {node} refuses to open its log after a crash: {reason}")]
     RecoveryRefused {
-        /// Who.
+        /// The restarted node.
         node: NodeId,
-        /// What it said.
+        /// The node's error message.
         reason: String,
     },
-    /// Records became committed that a majority has not flushed.
+    /// A batch was committed before a majority had flushed it.
     #[error(
         "node {node} committed {batch:?}, but only {holders} of {voters} voters have flushed it"
     )]
     CommittedWithoutMajority {
-        /// Who said so.
+        /// The node that reported the commit.
         node: NodeId,
-        /// The batch.
+        /// The committed batch.
         batch: Entry,
-        /// Voters whose disks have it.
+        /// The number of voters that have flushed the batch.
         holders: usize,
-        /// All voters.
+        /// The total number of voters.
         voters: usize,
     },
-    /// A leader committed records that a later one may still overwrite.
+    /// A leader committed records of an older epoch that a later leader could still overwrite.
     #[error("node {node}, leader of epoch {epoch}, committed up to {batch:?} of an older epoch")]
     CommittedOldEpoch {
-        /// Who.
+        /// The leader.
         node: NodeId,
-        /// Its epoch.
+        /// The leader's epoch.
         epoch: Epoch,
-        /// The last batch that it committed.
+        /// The last batch that the leader committed.
         batch: Entry,
     },
     /// Two nodes have different committed records at one offset.
     #[error("node {node} committed {found:?}, but {expected:?} was committed at this offset")]
     CommittedDiffers {
-        /// Who.
+        /// The node whose log differs.
         node: NodeId,
-        /// What was committed first.
+        /// The batch that was committed first.
         expected: Entry,
-        /// What this node has.
+        /// The batch that the node has instead, if any.
         found: Option<Entry>,
     },
     /// A high watermark lies beyond the log or inside a batch.
     #[error("node {node} has the high watermark {high_watermark}, where no batch ends")]
     CommittedNothing {
-        /// Who.
+        /// The node that reported the high watermark.
         node: NodeId,
         /// The high watermark (exclusive).
         high_watermark: Offset,
     },
-    /// A high watermark went back.
+    /// A running node's high watermark decreased.
     #[error("the high watermark of node {node} went back from {from} to {to} in epoch {epoch}")]
     HighWatermarkWentBack {
-        /// Who.
+        /// The node that reported the high watermark.
         node: NodeId,
-        /// The epoch.
+        /// The node's epoch.
         epoch: Epoch,
-        /// What it was.
+        /// The previous high watermark.
         from: Offset,
-        /// What it is.
+        /// The new high watermark.
         to: Offset,
     },
-    /// Behind the end of a log that was cut are bytes of what was cut off.
+    /// A truncation left stale bytes on disk after the new end of the log.
     #[error("node {node} truncated its log to {end}, but its disk still has old bytes after that")]
     NotZeroed {
-        /// Who.
+        /// The node that truncated its log.
         node: NodeId,
-        /// Where the log ends (exclusive).
+        /// The log end offset after the truncation.
         end: Offset,
     },
-    /// A node cut off what is committed.
+    /// A node truncated a committed batch.
     #[error("node {node} truncated {batch:?}, which is committed")]
     CutCommitted {
-        /// Who.
+        /// The node that truncated its log.
         node: NodeId,
-        /// The batch.
+        /// The committed batch that was removed.
         batch: Entry,
     },
-    /// A client was told that its batch is committed, and it is not.
+    /// A batch was acknowledged at an offset at which it is not committed.
     #[error(
         "client batch {op:?} was acknowledged at offset {offset}, but {found:?} is committed there"
     )]
     AcknowledgedUncommitted {
-        /// Which.
+        /// The id of the acknowledged batch.
         op: OpId,
-        /// Where it was said to be.
+        /// The offset in the acknowledgement.
         offset: Offset,
-        /// What is there.
+        /// The batch that is committed at the acknowledged offset, if any.
         found: Option<Entry>,
     },
-    /// A good batch of a client is refused, and not only for the moment.
+    /// A valid client batch was rejected with a non-retriable error.
     #[error("node {node} rejected client batch {op:?}: {error}")]
     Refused {
-        /// Which.
+        /// The id of the rejected batch.
         op: OpId,
-        /// By whom.
+        /// The node that rejected the batch.
         node: NodeId,
-        /// Why.
+        /// The error code in the response.
         error: ErrorCode,
     },
-    /// A client was told that its batch is committed somewhere, and it is not.
+    /// A batch was acknowledged without an offset, but is nowhere in the committed log.
     #[error("client batch {op:?} was acknowledged, but is not committed")]
     AcknowledgedNowhere {
-        /// Which.
+        /// The id of the acknowledged batch.
         op: OpId,
     },
-    /// A batch of an idempotent producer is behind one that was made later.
+    /// The batches of an idempotent producer were committed out of order.
     #[error("client batch {op:?} at offset {offset} comes after a later batch of its producer")]
     OutOfOrder {
-        /// Which.
+        /// The id of the batch that follows a newer one.
         op: OpId,
-        /// Where it is.
+        /// The base offset of the batch.
         offset: Offset,
     },
-    /// A client was told that its batch is committed, and in the end it is gone.
+    /// An acknowledged batch is missing from the final log.
     #[error("batch {op:?} was acknowledged at offset {offset}, but is not in the final log")]
     AcknowledgedLost {
-        /// Which.
+        /// The id of the lost batch.
         op: OpId,
-        /// Where it was.
+        /// The offset in the acknowledgement.
         offset: Offset,
     },
-    /// A client was told that its batch was refused, and it is in the log.
+    /// A batch that was reported as rejected is in the log.
     #[error("client batch {op:?} was rejected, but is in the log at offset {offset}")]
     RefusedAppeared {
-        /// Which.
+        /// The id of the rejected batch.
         op: OpId,
-        /// Where it is.
+        /// The base offset of the batch.
         offset: Offset,
     },
     /// No order of the clients' operations explains what they saw.
@@ -296,212 +296,213 @@ pub enum Violation {
         "a client knew the batch at offset {known} before the batch at offset {before} was sent"
     )]
     NotLinearizable {
-        /// Where the batch is that a client knew of.
+        /// The offset of the batch that a client saw committed.
         known: Offset,
-        /// Where the one is that was sent later, in front of it.
+        /// The lower offset of a batch that was sent only after the client's observation.
         before: Offset,
     },
-    /// A batch that was sent once is in the log twice, or one that nobody sent is in it.
+    /// The log contains a duplicated batch, or a data batch that no client sent.
     #[error("the final log contains {batch:?} twice, or no client sent it")]
     NotFromClients {
-        /// The batch.
+        /// The unexpected batch.
         batch: Entry,
     },
-    /// An emptied voter leads, although another one still has the log.
+    /// A voter with a wiped disk became leader, although another voter still has the log.
     #[error("node {node} has begun a second quorum on an empty disk")]
     SecondQuorum {
-        /// Who.
+        /// The voter with the wiped disk.
         node: NodeId,
     },
-    /// A vote or a record went to a node that is meant for another quorum.
+    /// A vote or a record was sent to a node of another quorum.
     #[error("node {node} gave a vote or a record to node {other} of another quorum")]
     QuorumsMixed {
-        /// Who gave it.
+        /// The node that sent the vote or record.
         node: NodeId,
-        /// Who got it.
+        /// The receiving node in the other quorum.
         other: NodeId,
     },
-    /// A quorum went on without records that it had committed.
+    /// A quorum committed a log that lacks previously committed records.
     #[error("node {node} commits a log that lacks committed records before offset {end}")]
     CommitsWithout {
-        /// Who.
+        /// The node that reported the commit.
         node: NodeId,
-        /// The end of what was committed.
+        /// The end offset of the previously committed log.
         end: Offset,
     },
-    /// The voters of a restore do not share one gap, or have not waited for its second to end.
+    /// After a restore, the voters disagree on the offset gap, or appended records before the end
+    /// of the wall-clock second from which the gap was derived.
     #[error("the restored log of node {node} must not begin or go on at offset {start}")]
     WrongGap {
-        /// Who.
+        /// The restored voter.
         node: NodeId,
-        /// The start of its log.
+        /// The voter's log start offset.
         start: Offset,
     },
-    /// A later restore gives out offsets or epochs of an earlier one.
+    /// A restore reuses offsets or epochs of an earlier restore.
     #[error("a restore begins at offset {start}, but an earlier one has reached {used}")]
     NumbersUsedAgain {
-        /// The end of the earlier log.
+        /// The committed end offset of the earlier restored log.
         used: Offset,
-        /// The start of the later one.
+        /// The start offset of the later restored log.
         start: Offset,
     },
-    /// What a replica knows of producers is not what its log says.
+    /// A replica's producer state or consumer group offsets do not match its log.
     #[error("the producers or group offsets of node {node} do not match its log")]
     ProducersDiffer {
-        /// Who.
+        /// The replica with the inconsistent state.
         node: NodeId,
     },
-    /// A reader was given what is not committed.
+    /// A reader received an uncommitted batch.
     #[error("node {node} returned {shown:?} to a reader, but {committed:?} is committed")]
     ShownUncommitted {
-        /// Who.
+        /// The node that served the read.
         node: NodeId,
-        /// What it showed.
+        /// The batch that the reader received.
         shown: Entry,
-        /// What is committed there.
+        /// The batch that is committed at the same offset, if any.
         committed: Option<Entry>,
     },
-    /// A reader was told that there is nothing more, long after more was known to be committed.
+    /// A reader received a log end offset that had long been out of date.
     #[error(
         "node {node} reported a log end of {end} to a reader, but {known} was committed before"
     )]
     StaleEnd {
-        /// Who.
+        /// The node that served the read.
         node: NodeId,
-        /// Where it says that the log ends (exclusive).
+        /// The reported log end offset (exclusive).
         end: Offset,
-        /// An offset of which a client knew before the reader asked.
+        /// An offset that a client had seen committed before the read was sent.
         known: Offset,
     },
-    /// A batch is committed that was sent after its client had lost its right.
+    /// A batch was committed although its client sent it after losing write permission.
     #[error("the batch at {offset} was sent after the removal of its right was acknowledged")]
     WrittenWithoutRight {
-        /// Where it is.
+        /// The base offset of the batch.
         offset: Offset,
     },
-    /// A client still reads long after it has lost its right.
+    /// A client could still read long after its permission was revoked.
     #[error("node {node} lets a client read {after_ms} ms after the removal of its right")]
     ReadWithoutRight {
-        /// Who.
+        /// The node that allowed the read.
         node: NodeId,
-        /// The time since the removal was acknowledged.
+        /// The time since the revocation was acknowledged.
         after_ms: u64,
     },
-    /// A leader does not know that it is replaced, and would show readers the past.
+    /// A deposed leader still considers its lease valid, and would serve stale reads.
     #[error(
         "node {node} considers itself the leader of epoch {epoch}, but epoch {newest} has \
          committed records"
     )]
     SureButReplaced {
-        /// Who.
+        /// The deposed leader.
         node: NodeId,
-        /// Its epoch.
+        /// The deposed leader's epoch.
         epoch: Epoch,
         /// The newest epoch that has committed something.
         newest: Epoch,
     },
-    /// A client was told an error that it had given no reason for.
+    /// A valid request was rejected with an unexpected error.
     #[error("node {node} rejected a valid request with error {}", error.0)]
     WronglyRefused {
-        /// Who.
+        /// The node that rejected the request.
         node: NodeId,
-        /// What it said.
+        /// The error code in the response.
         error: ErrorCode,
     },
-    /// A reader was told that its offset is outside the log by a leader that is not behind it.
+    /// A node reported a reader's valid offset as out of range.
     #[error("node {node} reported to a reader that offset {offset} is not in the log")]
     ReaderThrownOut {
-        /// Who.
+        /// The node that rejected the read.
         node: NodeId,
-        /// The offset.
+        /// The offset that the reader requested.
         offset: Offset,
     },
-    /// A snapshot and all records before its end do not say the same.
+    /// A snapshot's state differs from the state of the records that it covers.
     #[error(
         "the snapshot of node {node} that ends at {end} has the record at {found:?} for a key, \
          but the latest one is at {expected:?}"
     )]
     WrongSnapshot {
-        /// Whose.
+        /// The node that has the snapshot.
         node: NodeId,
-        /// Its end (exclusive).
+        /// The snapshot's end offset (exclusive).
         end: Offset,
-        /// The latest record of the key.
+        /// The offset of the key's latest committed record, if any.
         expected: Option<Offset>,
-        /// What the snapshot has.
+        /// The offset of the key's record in the snapshot, if any.
         found: Option<Offset>,
     },
-    /// A snapshot does not know the last batch of an idempotent producer.
+    /// A snapshot's producer state lacks the last batch of an idempotent producer.
     #[error(
         "the snapshot of node {node} that ends at {end} does not know the last batch of producer \
          {producer_id}"
     )]
     ProducerForgotten {
-        /// Whose.
+        /// The node that has the snapshot.
         node: NodeId,
-        /// Its end (exclusive).
+        /// The snapshot's end offset (exclusive).
         end: Offset,
-        /// Which producer.
+        /// The producer whose last batch is missing.
         producer_id: i64,
     },
-    /// A node made two snapshots with one id and different bytes.
+    /// A node created two snapshots with the same id but different contents.
     #[error("node {node} wrote the snapshot that ends at {end} twice, with other bytes")]
     SnapshotChanged {
-        /// Who.
+        /// The node that created the snapshots.
         node: NodeId,
-        /// Its end (exclusive).
+        /// The end offset of both snapshots (exclusive).
         end: Offset,
     },
-    /// A reader of a compacted log was not given the latest record of a key, or another one.
+    /// A read of a compacted log skipped the latest value of a key, or returned a wrong record.
     #[error("node {node} gave a reader another record than the one at {offset}, or left it out")]
     WronglyCompacted {
-        /// Who.
+        /// The node that served the read.
         node: NodeId,
-        /// Where the record stands.
+        /// The offset of the skipped or wrong record.
         offset: Offset,
     },
-    /// A read, a refusal or a committed condition has a state of a key that is not true.
+    /// A key read or a conditional write observed a state that the key did not have at the time.
     #[error("a key had its value at {found:?}, which is not true anywhere from {from} to {to}")]
     WrongKey {
-        /// The offset of its value, if it had one.
+        /// The observed offset of the key's value, or `None` if the key appeared absent.
         found: Option<Offset>,
-        /// The first end of the log that could count.
+        /// The lowest log end offset at which the operation could have taken effect.
         from: Offset,
-        /// The last one.
+        /// The highest log end offset at which the operation could have taken effect.
         to: Offset,
     },
-    /// The latest offset hides a record that a client knew before it asked.
+    /// The reported latest offset excludes a record that a client had seen before the request.
     #[error("node {node} reported the latest offset {end}, but clients knew {known} before")]
     StaleLatestOffset {
-        /// Who.
+        /// The node that responded.
         node: NodeId,
-        /// What it reported.
+        /// The reported latest offset.
         end: Offset,
-        /// What clients knew to be committed before the request (exclusive).
+        /// The end offset that clients had seen committed before the request.
         known: Offset,
     },
-    /// A leader does not know a member of a group that has its assignment.
+    /// A leader forgot a consumer group member that had already received its assignment.
     #[error("node {node} has forgotten a member of a group: {error}")]
     MemberForgotten {
-        /// Who.
+        /// The leader that responded.
         node: NodeId,
-        /// What it responded.
+        /// The error code in the response.
         error: ErrorCode,
     },
     /// The latest offset follows a control record.
     #[error("node {node} reported the latest offset {end}, which follows a control record")]
     LatestOffsetAfterControl {
-        /// Who.
+        /// The node that responded.
         node: NodeId,
-        /// What it reported.
+        /// The reported latest offset.
         end: Offset,
     },
     /// The latest offset lies beyond the committed log.
     #[error("node {node} reported the latest offset {end}, which is not committed")]
     UncommittedLatestOffset {
-        /// Who.
+        /// The node that responded.
         node: NodeId,
-        /// What it reported.
+        /// The reported latest offset.
         end: Offset,
     },
     /// A reader kept a deleted value, although it finished within `delete.retention.ms`.
@@ -514,71 +515,71 @@ pub enum Violation {
         value: Offset,
         /// Offset of the tombstone.
         tombstone: Offset,
-        /// Time from the read of the value to the end of the log.
+        /// The time between reading the value and reaching the end of the log.
         read_ms: u64,
     },
     /// A reader lacks the latest value of a key.
     #[error("a reader that finished at {end} has {found:?} instead of the value at {latest}")]
     WrongMap {
-        /// Where it finished (exclusive).
+        /// The offset at which the reader finished (exclusive).
         end: Offset,
         /// Offset of the latest value.
         latest: Offset,
-        /// Offset of the value that it has.
+        /// Offset of the value that the reader has, if any.
         found: Option<Offset>,
     },
-    /// A node removed records that the policy keeps.
+    /// A node removed records that the cleanup policy retains.
     #[error("node {node} removed records up to {to}, but the policy keeps those from {allowed} on")]
     RemovedKept {
-        /// Who.
+        /// The node that removed the records.
         node: NodeId,
-        /// The end of what it removed or compacted (exclusive).
+        /// The end offset of the removed or compacted range.
         to: Offset,
-        /// The end of what any policy has allowed (exclusive).
+        /// The highest offset up to which any policy allowed cleanup.
         allowed: Offset,
     },
-    /// An address that nobody can reach entered the log.
+    /// An unreachable voter address was appended to the log.
     #[error("node {node} appended an unreachable address of voter {voter}")]
     UnreachableAddress {
-        /// Who.
+        /// The node that appended the address.
         node: NodeId,
-        /// Whose address.
+        /// The voter that the address belongs to.
         voter: NodeId,
     },
-    /// The log has a format that a running release would misread.
+    /// The log uses a format that a node on an older release would misread.
     #[error("node {node} appended a set of voters, but the release of node {older} cannot read it")]
     FormatTooNew {
-        /// Who.
+        /// The node that appended the record in the new format.
         node: NodeId,
         /// The node with the older release.
         older: NodeId,
     },
-    /// A sound majority commits nothing.
+    /// A healthy majority failed to commit in time.
     #[error("a sound majority committed nothing for {waited_ms} ms without faults: {nodes}")]
     NoCommit {
-        /// How long was waited.
+        /// How long the simulator waited for a commit.
         waited_ms: u64,
         /// The state of each node.
         nodes: String,
     },
-    /// A state machine, or the engine around it, broke a promise.
+    /// The application's state machine, or the engine that drives it, violated a guarantee.
     #[error("{0}")]
     State(String),
     /// The code under test failed an assertion.
     #[error("panicked: {0}")]
     Panicked(String),
-    /// In good conditions the quorum does not get on.
+    /// The quorum made no progress although no fault was active.
     #[error("{waited_ms} ms after the last fault: {what}")]
     Stuck {
-        /// How long was waited.
+        /// How long the simulator waited for progress.
         waited_ms: u64,
-        /// What did not happen.
+        /// A description of the missing progress.
         what: String,
     },
 }
 
 impl Violation {
-    /// Whether nothing wrong was done, but what should be done was not.
+    /// Returns whether this is a liveness violation rather than a safety violation.
     #[must_use]
     pub fn is_liveness(&self) -> bool {
         matches!(

@@ -1,36 +1,39 @@
-//! One vote per epoch and voter, on disk before anybody hears of it, remembered across crashes, and
-//! not given again by a voter that lost its disk. And no epoch without somebody who had a reason.
+//! Checks the voting rules.
+//!
+//! A voter casts at most one vote per epoch, persists it before sending it, and remembers it across
+//! crashes. A voter that lost its disk must not vote again in the same epoch. Only a candidate or
+//! the previous leader may start a new epoch.
 
 use super::Violation;
 use quorate_raft::{ElectionState, Epoch, NodeId};
 use std::collections::BTreeMap;
 
-/// The votes as disks hold them and as nodes speak of them.
+/// Tracks the votes that nodes have persisted and sent.
 #[derive(Debug, Default)]
 pub struct Votes {
     given: BTreeMap<(NodeId, Epoch), NodeId>,
     durable: BTreeMap<NodeId, ElectionState>,
-    /// Of voters with a new disk: the first epoch in which their votes count.
+    /// The first epoch in which votes are still checked, for each voter whose disk was replaced.
     over: BTreeMap<NodeId, Epoch>,
-    /// Of voters with a new disk: the last epoch in which a lost disk may have voted.
+    /// The last epoch in which each voter may have voted before it lost its disk.
     lost_until: BTreeMap<NodeId, Epoch>,
-    /// The newest epoch that any disk has held.
+    /// The highest epoch that any node has persisted or campaigned in.
     newest: Epoch,
 }
 
 impl Votes {
-    /// The disk of `node` holds `election` now.
+    /// Records that `node` has persisted `election`.
     ///
     /// # Errors
-    /// If the epoch went back, nobody had begun it, or the vote of an epoch is a second one.
+    /// Fails if the epoch decreased, if no candidate started it, or if the node voted twice in it.
     pub fn on_persisted(&mut self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
         let before = self.durable.get(&node).copied().unwrap_or_default();
         if election.epoch > self.newest {
             self.newest = election.epoch;
             let stands = election.leader_id == Some(node)
                 || election.voted.is_some_and(|voted| voted.id == node);
-            // Who led an epoch never does so again, and so it ends it. A slow disk may have held
-            // only its candidacy.
+            // A former leader never resumes its epoch, so it moves on to the next one. With a slow
+            // disk, only its candidacy may have been persisted.
             let stood = before.voted.is_some_and(|voted| voted.id == node)
                 && before.leader_id.is_none()
                 && before.epoch.0 + 1 == election.epoch.0;
@@ -42,17 +45,21 @@ impl Votes {
         self.on_seen(node, election)
     }
 
-    /// Somebody stood for election in `epoch`. Others may store it first: a response names it
-    /// while the candidate's disk is still at work. A stray counts too where the log names the
-    /// voters, because they cannot tell it from a new voter.
+    /// Records that a candidate has started `epoch`.
+    ///
+    /// Other nodes may persist the epoch first, because a response can carry it while the
+    /// candidate's write is still in progress. If the voter set is stored in the log, a foreign
+    /// process also counts as a candidate, because the voters cannot distinguish it from a new
+    /// voter.
     pub fn on_candidate(&mut self, epoch: Epoch) {
         self.newest = self.newest.max(epoch);
     }
 
-    /// The disk of `node` is looked at and holds `election`. What it held in between is not known.
+    /// Records the election state found on the disk of `node`. Intermediate states may have been
+    /// missed.
     ///
     /// # Errors
-    /// If the epoch went back, or the vote of an epoch is a second one.
+    /// Fails if the epoch decreased or the node voted twice in it.
     pub fn on_seen(&mut self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
         let before = self.durable.insert(node, election).unwrap_or_default();
         if before.epoch > election.epoch {
@@ -67,10 +74,10 @@ impl Votes {
         }
     }
 
-    /// `voter` tells `candidate`, another node or itself, that it has its vote in `epoch`.
+    /// Records that `voter` has announced its vote in `epoch` for `candidate`, which may be itself.
     ///
     /// # Errors
-    /// If its disk does not hold that vote yet, or it gave another one.
+    /// Fails if the vote is not yet durable, or if the voter has voted for another candidate.
     pub fn on_told(
         &mut self,
         voter: NodeId,
@@ -80,7 +87,7 @@ impl Votes {
         let durable = self.durable.get(&voter).copied().unwrap_or_default();
         let holds = durable.epoch > epoch
             || durable.epoch == epoch && durable.voted.is_some_and(|voted| voted.id == candidate)
-            // Who leads has voted for itself; who follows has kept its vote or its leader.
+            // A leader has voted for itself. A follower has stored either its vote or its leader.
             || durable.epoch == epoch && durable.leader_id.is_some();
         if !holds {
             return Err(Violation::VoteNotDurable {
@@ -92,8 +99,10 @@ impl Votes {
         self.vote(voter, epoch, candidate)
     }
 
-    /// A new disk does not know the votes of the lost one, and may stand in their epochs. The other
-    /// voters must refuse it, so that vote counts only if it leads.
+    /// Records a vote, ignoring a node's vote for itself in an epoch from before it lost its disk.
+    ///
+    /// Such a node has forgotten its votes, so it may campaign in those epochs. The other voters
+    /// must reject it, so its own vote counts only if it becomes leader.
     fn vote(&mut self, voter: NodeId, epoch: Epoch, candidate: NodeId) -> Result<(), Violation> {
         match voter == candidate
             && self
@@ -106,16 +115,16 @@ impl Votes {
         }
     }
 
-    /// `node` restarted and read `election` from its disk.
+    /// Checks the election state that `node` read from its disk at a restart.
     ///
     /// # Errors
-    /// If that is not what was durable.
+    /// Fails if the node has lost a persisted epoch or vote.
     pub fn on_recovered(&self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
         let durable = self.durable.get(&node).copied().unwrap_or_default();
         if stored(durable) == stored(election) || election.epoch > durable.epoch {
             return Ok(());
         }
-        // A write that was not reported any more may have landed.
+        // A write may have reached the disk without its completion being reported.
         let keeps_vote = election.voted.map(|voted| voted.id)
             == durable.voted.map(|voted| voted.id)
             || election.leader_id.is_some();
@@ -125,24 +134,26 @@ impl Votes {
         Err(Violation::RecoveredWrongElection { node })
     }
 
-    /// The disk of `node` is gone, and an empty one in its place. What it had given stays given,
-    /// but for epochs that the other `voters` have all left: nobody can be elected in these any
-    /// more.
+    /// Records that the disk of `node` was replaced with an empty one. The node's earlier votes
+    /// still count, except in epochs that all other `voters` have left, where no election can
+    /// succeed any more.
     pub fn on_disk_lost(&mut self, node: NodeId, voters: impl Iterator<Item = NodeId>) {
         self.durable.remove(&node);
         let others = voters.filter(|voter| *voter != node);
         let epochs = others.map(|id| self.durable.get(&id).map_or(Epoch(0), |seen| seen.epoch));
         let epochs: Vec<Epoch> = epochs.collect();
         let reached = epochs.iter().copied().max().unwrap_or_default();
-        // A candidacy that no other voter has stored ended with the disk.
+        // A candidacy that no other voter has persisted is lost with the disk.
         (self.given).retain(|(voter, epoch), _| *voter != node || *epoch <= reached);
         self.lost_until.insert(node, reached);
         self.over
             .insert(node, epochs.into_iter().min().unwrap_or_default());
     }
 
-    /// The empty disk of `node` has the directory id of the old one. So the node cannot know that
-    /// it has voted. The candidates must refuse its votes, which the checker of leaders shows.
+    /// Forgets the votes of a node whose empty disk reuses the old directory id.
+    ///
+    /// The node cannot know that it has voted before, so candidates must reject its votes. The
+    /// check for one leader per epoch covers that.
     pub fn on_directory_reused(&mut self, node: NodeId) {
         self.given.retain(|(voter, _), _| *voter != node);
     }
@@ -163,7 +174,7 @@ impl Votes {
     }
 }
 
-/// What the file format keeps of an election (version 0 has no directory ids).
+/// Returns the parts of an election state that the file stores (version 0 has no directory ids).
 fn stored(election: ElectionState) -> (Epoch, Option<NodeId>, Option<NodeId>) {
     (
         election.epoch,

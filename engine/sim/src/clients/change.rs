@@ -1,4 +1,4 @@
-//! The changes that the operator can ask for, as requests and responses of the client service.
+//! Encodes the operator's changes as Kafka requests and interprets the responses.
 
 use crate::world::setup::TOPIC;
 use quorate_format::{Cleanup, CleanupPolicy};
@@ -15,20 +15,20 @@ use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, KRAFT_VERSION_FEATURE};
 
-/// How long the leader may hold a request that has a timeout.
+/// The timeout in the operator's requests.
 const TIMEOUT_MS: i32 = 2_000;
 
-/// A change that the operator asks for.
+/// A change to the voter set or the topic configuration that the operator can request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// Moves the voters into the log.
+    /// Upgrades `kraft.version`, so that the voter set is stored in the log.
     Upgrade,
     Add(ReplicaKey),
     Remove(ReplicaKey),
     Reassign(Vec<NodeId>),
     Cancel,
     Policy(CleanupPolicy),
-    /// Switches conditions on, perhaps together with compaction.
+    /// Enables conditional writes, and optionally compaction.
     Conditions {
         compacts: bool,
     },
@@ -122,7 +122,7 @@ fn reassignment(replicas: Option<Vec<NodeId>>) -> (ApiKey, ApiRequest) {
     (ApiKey::AlterPartitionReassignments, request.into())
 }
 
-/// Why the leader refused a change. `None`: it is done.
+/// Returns the error message of a rejected change, or `None` if the change succeeded.
 pub(crate) fn refusal_in(response: &ApiResponse) -> Option<&str> {
     let (error, message) = match response {
         ApiResponse::UpdateFeatures(all) => (all.error_code, &all.error_message),

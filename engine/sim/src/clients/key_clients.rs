@@ -1,5 +1,5 @@
-//! Clients that read keys and write them with conditions. Their responses get lost, and copies of
-//! their finished writes arrive late.
+//! The state of the clients that read keys and write them conditionally. Some of their responses
+//! are lost, and duplicates of completed writes arrive late.
 
 use crate::checkers::KeyAt;
 use crate::clients::workload::Produced;
@@ -8,36 +8,37 @@ use std::collections::BTreeMap;
 
 pub(crate) const WRITERS: usize = 3;
 
-/// A conditional write. Each has its own epoch of its producer.
+/// A conditional write. Each write uses a new producer epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyWrite {
     pub(crate) produced: Produced,
     pub(crate) expected: KeyAt,
-    /// The end of the committed log when it was sent first.
+    /// The end of the committed log when the write was first sent.
     pub(crate) since: Offset,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct KeyWriter {
     pub(crate) epoch: i16,
-    /// It is sent again until it has a result.
+    /// The pending write, which is retried until it has a result.
     pub(crate) open: Option<KeyWrite>,
     pub(crate) finished: Option<KeyWrite>,
 }
 
 #[derive(Debug)]
 pub(crate) enum KeyRequest {
-    /// With the end of the committed log at that time.
+    /// A key read, with the end of the committed log when it was sent.
     Get([u8; 8], Offset),
-    /// The open write of this writer, in this epoch.
+    /// A conditional write, with the writer's index and producer epoch.
     Write(usize, i16),
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct KeyClients {
     pub(crate) writers: [KeyWriter; WRITERS],
-    /// The last state that any of them has heard of. They all build on it, so they compete.
+    /// The key state most recently seen by any client. All writers use it as their condition, so
+    /// they conflict.
     pub(crate) seen: Option<KeyAt>,
-    /// The requests whose responses will arrive, by their number.
+    /// The pending requests by request number, excluding those whose responses will be dropped.
     pub(crate) requests: BTreeMap<u64, KeyRequest>,
 }

@@ -1,4 +1,4 @@
-//! Takes the requests of the consumer in `member.rs` to a node, and checks the responses.
+//! Sends the requests of the consumer in `member.rs` and checks the responses.
 
 use crate::checkers::Violation;
 use crate::world::World;
@@ -8,17 +8,18 @@ use quorate_raft::ErrorCode;
 use quorate_replica::client_service::Lane;
 use quorate_wire::ApiResponse;
 
-/// The connections of the consumer and of the outsider.
+/// The client loop that serves the simulated group member and the DeleteGroups requests.
 pub(crate) const MEMBERS: Lane = Lane::Loop(1);
 
-/// A new member needs no second JoinGroup in it, and DeleteGroups has it too.
+/// The API version of all group requests. In this version a new member needs only one JoinGroup,
+/// and DeleteGroups supports it too.
 const VERSION: i16 = 2;
 
 impl World {
-    /// The consumer sends its next request to this node, unless it knows a newer leader.
+    /// Sends the consumer's next request to `node`, unless the consumer has seen a newer leader.
     pub(crate) fn step_member(&mut self, node: usize, running: &mut Running) {
         let raft = running.member.replica.raft();
-        // An only voter with a full disk serves members that it cannot store.
+        // A sole voter with a full disk serves members without persisting them.
         let stores_none =
             running.member.replica.is_disk_full() && raft.voters().voters().len() == 1;
         if Some(raft.epoch()) < self.member.assigned_in || stores_none {

@@ -1,11 +1,11 @@
-//! The request in which a client sends a batch.
+//! Builds the Produce requests of the simulated clients.
 
 use crate::world::setup::TOPIC_ID;
 use bytes::Bytes;
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use quorate_wire::{ApiRequest, Uuid};
 
-/// Requests name the topic by its id in it.
+/// The Produce API version that clients use. It identifies topics by id.
 pub(crate) const PRODUCE_VERSION: i16 = 13;
 /// How long a producer lets a node wait for the commit.
 const PRODUCE_TIMEOUT_MS: i32 = 600;

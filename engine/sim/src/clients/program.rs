@@ -1,4 +1,4 @@
-//! The program around each node in a run with a state machine. `calls.rs` lets it act.
+//! The state of the simulated application in runs with a state machine. `calls.rs` drives it.
 
 use crate::checkers::proposals::Proposals;
 use crate::subject::Subject;
@@ -11,16 +11,18 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// All nodes share this.
+/// The state of the simulated application, shared by all nodes.
 pub(crate) struct Program {
     pub(crate) subject: Box<dyn Subject>,
     pub(crate) calls: Calls,
     pub(crate) proposals: Proposals,
     pub(crate) open: Vec<Open>,
-    /// All batches that were appended, and how far the reference has followed the committed ones.
+    /// Every batch that any node has appended, by epoch and base offset.
     pub(crate) batches: BTreeMap<(Epoch, Offset), Bytes>,
+    /// The offset up to which the reference state machine has applied the committed log.
     pub(crate) followed: Offset,
-    /// When the last request from one node to another arrives.
+    /// The arrival time of the latest request for each `(sender, receiver)` pair, used to keep
+    /// requests in order.
     pub(crate) arrivals: BTreeMap<(usize, usize), Nanos>,
 }
 
@@ -38,34 +40,35 @@ impl Program {
     }
 }
 
-/// A call without a result.
+/// An application call that has not completed yet.
 pub(crate) enum Open {
-    /// With its time.
+    /// A proposal, with the timestamp that identifies it.
     Proposal(i64, Pending<Applied<()>>),
-    /// With the offset that it must see.
+    /// A read, with the minimum applied offset that it must observe.
     Read(u64, Pending<u64>),
     Request(u64, Pending<Vec<u8>>),
     Raise(Pending<()>),
 }
 
-/// The part that lives while a node runs.
+/// The state machine agent of a running node, and its queues.
 pub(crate) struct Embedded {
     pub(crate) agent: Agent,
     pub(crate) progress: Arc<Progress>,
     pub(crate) orders: VecDeque<Order>,
-    /// The state takes no orders before this time, unless the faults pause or end.
+    /// The time until which the state machine is stalled. Applies only while faults are being
+    /// injected.
     pub(crate) stalls_until: Nanos,
-    /// The senders of the requests that have no response yet, by their numbers.
+    /// The senders of unanswered requests, by request number.
     pub(crate) senders: BTreeMap<u64, Sender>,
 }
 
-/// A node, its life, and its id of a request.
+/// The return address of a forwarded request: node index, incarnation number and request id.
 pub(crate) type Sender = (usize, u64, u64);
 
 pub(crate) enum AgentInput {
     Call(Call),
     Request(Sender, ApiRequest),
     Response(u64, Option<ApiResponse>),
-    /// The applier has done some orders.
+    /// The results of work that the state machine has completed.
     Reports(Vec<Report>),
 }

@@ -1,4 +1,5 @@
-//! A state machine with an old and a new program. `faults/upgrades.rs` chooses that of each node.
+//! A state machine with an old and a new application version, for testing rolling upgrades.
+//! `faults/upgrades.rs` chooses the version that each node runs.
 
 use crate::machines::{Chain, NEW_COMMAND, command};
 use crate::subject::{Rollout, Subject, Typed};
@@ -57,7 +58,8 @@ impl Subject for TwoVersions {
         command(random)
     }
 
-    /// The new program tries its new command at any time.
+    /// Creates a proposal. Upgraded nodes sometimes propose the new command, whether or not its
+    /// version is active.
     fn propose(
         &self,
         node: usize,
@@ -86,7 +88,8 @@ impl Subject for TwoVersions {
         self.old.newest_applied().max(self.new.newest_applied())
     }
 
-    /// The old reference fails at a new command, so none may come before the raise.
+    /// Applies a committed batch to the reference state machines. The old one fails on a new
+    /// command, which detects any such command committed before the version was raised.
     fn follow(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), String> {
         if let Some(machine) = LoggedMachine::in_batch(batch) {
             self.rollout.active = machine.lowest_version;

@@ -1,4 +1,4 @@
-//! Records that a disk loses while nobody looks, and their repair with those of other nodes.
+//! Silent corruption of segments and snapshots, and its repair from other nodes.
 
 use crate::checkers::{Violation, entries_in};
 use crate::mutant::Mutant;
@@ -16,8 +16,8 @@ use std::path::PathBuf;
 const MASK: u8 = 0x10;
 
 impl World {
-    /// A byte of an old segment of a node changes. One node has such damage at a time, so that the
-    /// others have its records.
+    /// Flips a bit in an old segment of `node`. Only one node is corrupted at a time, so that the
+    /// others can supply the records.
     pub(crate) fn damage(&mut self, node: usize, rng: &mut Rng) {
         let is_out = |other: &Node| other.outage.is_some() || other.loss != Loss::Nothing;
         if self
@@ -31,7 +31,7 @@ impl World {
         let names = disk.list(&log_dir()).unwrap_or_default();
         let segments = names.iter().filter(|name| name.ends_with(".log"));
         let mut segments: Vec<&String> = segments.collect();
-        // A start reads the newest ones, and refuses to go on.
+        // Spare the newest segments. Recovery reads them, and would refuse to start.
         segments.truncate(segments.len().saturating_sub(3));
         let Some(name) = (!segments.is_empty()).then(|| segments[rng.index(segments.len())]) else {
             return;
@@ -39,7 +39,8 @@ impl World {
         self.stats.damaged += u64::from(self.flip(node, log_dir().join(name), rng));
     }
 
-    /// A byte of the newest snapshot of a node changes, if a majority is sound without this node.
+    /// Flips a bit in the newest snapshot of `node`, if a majority is healthy without that node.
+    /// Returns whether it did so.
     pub(crate) fn damage_snapshot(&mut self, node: usize, rng: &mut Rng) -> bool {
         let Some(path) = self.nodes[node].snapshot_path() else {
             return false;
@@ -52,7 +53,8 @@ impl World {
         is_damaged
     }
 
-    /// Changes a byte of a file, unless the file is empty or the node is down.
+    /// Flips one bit at a random position of a file. Returns false if the file is empty or the node
+    /// is down.
     fn flip(&mut self, node: usize, path: PathBuf, rng: &mut Rng) -> bool {
         let disk = self.nodes[node].disk.clone();
         let bytes = disk.content(&path).map_or(0, |content| content.len());
@@ -75,8 +77,8 @@ impl World {
         true
     }
 
-    /// A node stopped before its damage was repaired. Somebody puts the file back if the start
-    /// could find the damage: the repair at a start needs sockets, so only real nodes have it.
+    /// Reverts unrepaired corruption on a stopped node, except in a snapshot that still opens.
+    /// Repair during startup needs sockets, so the simulator cannot run it.
     pub(crate) fn undo_damage(&mut self, node: usize) {
         let place = &mut self.nodes[node];
         let is_found = |flipped: &mut Flipped| {
@@ -115,7 +117,7 @@ impl World {
             let path = log_dir().join(format!("{:020}.log", repair.base().0));
             let flipped = &mut self.nodes[node].flipped;
             flipped.take_if(|flipped| flipped.path == path);
-            // What was repaired is what was there before.
+            // The repaired batches must equal the original ones.
             let content = self.nodes[node]
                 .disk
                 .content(&path)
@@ -127,8 +129,8 @@ impl World {
         Ok(Input::Repaired(Box::new((repair, result))))
     }
 
-    /// The mistake [`Mutant::RepairedUncommitted`]: the first of `records`, but with the content of
-    /// one of the newest batches of `node` that takes as many bytes.
+    /// Implements [`Mutant::RepairedUncommitted`]. Returns a batch of the same size from the newest
+    /// segment of `node`, stamped with the offset and epoch of the first batch in `records`.
     fn uncommitted_instead(&self, node: usize, records: &Bytes) -> Option<Bytes> {
         let (wanted, _) = batches(records).next()?.ok()?;
         let disk = &self.nodes[node].disk;
@@ -154,7 +156,7 @@ impl Node {
         Some(newest.path(&log_dir()))
     }
 
-    /// Whether a file that the node needs has a changed byte.
+    /// Returns whether a file that the node still needs is corrupted.
     pub(crate) fn is_damaged(&self) -> bool {
         self.flipped.as_ref().is_some_and(|flipped| {
             let is_replaced = self
@@ -174,14 +176,14 @@ impl Flipped {
         self.path.extension().is_some_and(|end| end == "checkpoint")
     }
 
-    /// Whether `disk` still has the changed byte. A snapshot of another node may have taken the
-    /// name of the file, so the other bytes count too.
+    /// Returns whether the corruption is still on `disk`. Compares the whole file, because a
+    /// snapshot from another node may have replaced it under the same name.
     fn is_on(&self, disk: &SimDisk) -> bool {
         let found = disk.content(&self.path);
         found.is_some_and(|content| crc32c(&content) == self.checksum)
     }
 
-    /// Puts the byte back on `disk`, unless a repair has done so.
+    /// Reverts the bit flip on `disk`, unless the file has been repaired or replaced.
     pub(crate) fn undo_on(&self, disk: &SimDisk) {
         if self.is_on(disk) {
             disk.flip(&self.path, self.position, MASK);

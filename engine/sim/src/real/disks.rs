@@ -1,4 +1,4 @@
-//! What the voters' disks hold while their processes do not run.
+//! Reads, copies and rolls back the logs of stopped voters.
 
 use quorate_raft::NodeId;
 use quorate_sim::checkers::{LogCopy, Violation, entries_in};
@@ -6,18 +6,20 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The election state, and the prepared segment: no parts of the log.
+/// The files in a log directory that are not part of the log: the election state and the
+/// preallocated segment.
 const OTHERS: [&str; 2] = ["quorum-state", "segment.spare"];
 
-/// The log in `dir`: all whole batches that follow each other.
+/// Reads all complete batches from the segments in `dir`.
 ///
 /// # Errors
-/// A violation if they do not; an I/O error if a file cannot be read.
+/// The outer error means that a file is unreadable, and the inner one that the batches are not
+/// contiguous.
 pub(super) fn read_log(node: NodeId, dir: &Path) -> io::Result<Result<LogCopy, Violation>> {
     let mut log = LogCopy::default();
     for segment in segments(dir)? {
         let bytes = fs::read(segment)?;
-        // Behind the last one are zeros, or a group that was not finished.
+        // The last batch is followed by zeros or by an incomplete write group.
         for entry in entries_in(&bytes).map_while(Result::ok) {
             if let Err(violation) = log.push(node, entry) {
                 return Ok(Err(violation));
@@ -42,7 +44,7 @@ fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Copies a log.
+/// Copies the log files from one directory to another.
 pub(super) fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for file in files(from)? {
@@ -51,7 +53,7 @@ pub(super) fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The files of a log, all of them.
+/// Lists the files in `dir` that belong to the log.
 fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
     let is_of_log = |entry: &&fs::DirEntry| {
@@ -65,7 +67,7 @@ fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
         .collect())
 }
 
-/// Replaces a log by an older copy of it: the disk forgets what was flushed since.
+/// Replaces a log with an older copy, as if the disk had lost flushed data.
 pub(super) fn forget(dir: &Path, copy: &Path) -> io::Result<()> {
     for file in files(dir)? {
         fs::remove_file(file)?;

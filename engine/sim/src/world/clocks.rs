@@ -1,4 +1,4 @@
-//! The clocks of a node: they start anywhere, run faster or slower than the true time, and jump.
+//! Simulated clocks with a random origin, drift and jumps.
 
 use crate::rng::Rng;
 use crate::world::queue::{MS, Nanos};
@@ -8,19 +8,19 @@ use quorate_replica::Now;
 /// Wall clock at the beginning of a run, in ms since the Unix epoch.
 const WALL_MS: i64 = 1_700_000_000_000;
 
-/// The true time of day at `now`, in ms since the Unix epoch.
+/// Returns the true wall-clock time at `now`, in ms since the Unix epoch.
 pub(crate) fn true_wall_ms(now: Nanos) -> i64 {
     WALL_MS + (now / MS).cast_signed()
 }
 
-/// The clocks of a node. They agree with nobody's.
+/// A node's monotonic and wall clocks, which are skewed relative to other nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clocks {
-    /// Nanoseconds that the monotonic clock was ahead when the run began, and what it jumped since.
+    /// The monotonic clock's initial value plus all its jumps, in ns.
     ahead: u64,
-    /// Nanoseconds that it counts in a true millisecond.
+    /// The number of nanoseconds that the monotonic clock advances per true millisecond.
     ns_per_ms: u64,
-    /// Milliseconds that the wall clock is ahead.
+    /// The wall clock's offset from the true time.
     wall_ahead_ms: i64,
 }
 
@@ -33,7 +33,7 @@ impl Clocks {
         }
     }
 
-    /// What they say at `now`.
+    /// Returns both clock readings at simulated time `now`.
     pub(crate) fn read(self, now: Nanos) -> Now {
         let elapsed = now / MS * self.ns_per_ms + now % MS * self.ns_per_ms / MS;
         Now {
@@ -42,25 +42,25 @@ impl Clocks {
         }
     }
 
-    /// The true time from which on the monotonic clock says `instant` or more.
+    /// Returns the earliest simulated time at which the monotonic clock reads at least `instant`.
     pub(crate) fn time_of(self, instant: Instant) -> Nanos {
         let elapsed = instant.0.saturating_sub(self.ahead);
         let rest = elapsed % self.ns_per_ms * MS;
         elapsed / self.ns_per_ms * MS + rest.div_ceil(self.ns_per_ms)
     }
 
-    /// Both jump by so many milliseconds, the monotonic one only ahead.
+    /// Shifts both clocks by `ms`. A negative shift affects only the wall clock.
     pub(crate) fn jump(&mut self, ms: i64) {
         self.ahead += u64::try_from(ms).unwrap_or(0) * MS;
         self.jump_wall(ms);
     }
 
-    /// Only the wall clock jumps.
+    /// Shifts only the wall clock by `ms`.
     pub(crate) fn jump_wall(&mut self, ms: i64) {
         self.wall_ahead_ms += ms;
     }
 
-    /// The wall clock is set to the true time.
+    /// Resets the wall clock to the true time.
     pub(crate) fn set_wall(&mut self) {
         self.wall_ahead_ms = 0;
     }

@@ -1,5 +1,5 @@
-//! The simulated disk as faults use it: power cuts in the middle of an operation, failing writes
-//! and flushes. And what its files hold, seen without the storage code.
+//! Helpers that inject power failures and I/O errors into a simulated disk, and inspect its files
+//! independently of the storage code.
 
 use crate::rng::Rng;
 use crate::world::setup::log_dir;
@@ -9,12 +9,12 @@ use quorate_storage::{BLOCK_BYTES, Disk};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Power fails before the `operations`-th operation from now is done.
+/// Schedules a power failure that lets exactly `operations - 1` more disk operations complete.
 pub(crate) fn arm_crash(disk: &SimDisk, operations: u64) {
     disk.crash_after(disk.operations() + operations - 1);
 }
 
-/// A write or a flush among the next `operations` fails.
+/// Schedules an I/O error for the n-th write or the n-th flush from now, where n is `operations`.
 pub(crate) fn arm_failure(disk: &SimDisk, operations: u64, rng: &mut Rng) {
     if rng.chance(500) {
         disk.fail_flush(operations);
@@ -23,27 +23,27 @@ pub(crate) fn arm_failure(disk: &SimDisk, operations: u64, rng: &mut Rng) {
     }
 }
 
-/// Nothing that was armed happens any more.
+/// Cancels all scheduled disk faults and removes the space limit.
 pub(crate) fn disarm(disk: &SimDisk) {
     const NEVER: u64 = u64::MAX / 2;
     if !disk.is_crashed() {
         disk.crash_after(NEVER);
     }
-    // Counted from now on, so far away that it never comes.
+    // The count is relative to now, and too large to be reached.
     disk.fail_flush(NEVER);
     disk.fail_write(NEVER, io::ErrorKind::Other);
     disk.limit_room(None);
 }
 
-/// Power fails and comes back.
+/// Power-cycles the disk, which randomly loses unflushed data.
 pub(crate) fn cut_power(disk: &SimDisk, rng: &mut Rng) {
     disk.crash(&mut || rng.next_u64());
 }
 
-/// How a mark of the log writer begins; the last blocks of a segment are theirs.
+/// The magic bytes of the log writer's marks, which occupy the last blocks of a segment.
 const MARK: &[u8] = b"QRTMARK";
 
-/// The last segment: the offset in its name, and where it is.
+/// Returns the base offset and path of the newest segment.
 pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
     let dir = log_dir();
     let names = disk.list(&dir).ok()?;
@@ -52,13 +52,14 @@ pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
     Some((Offset(base), dir.join(name)))
 }
 
-/// Whether a segment holds nothing but marks.
+/// Returns whether a segment contains only zeros and the log writer's marks.
 pub(crate) fn is_blank(content: &[u8]) -> bool {
     let mut blocks = content.chunks(BLOCK_BYTES);
     blocks.all(|block| block.starts_with(MARK) || block.iter().all(|byte| *byte == 0))
 }
 
-/// Fills a segment with what was in the one before it, as if the file had been used again.
+/// Fills `segment` with the data of the segment `before`, as if the file had been reused without
+/// zero-filling.
 pub(crate) fn recycle(disk: &SimDisk, before: &Path, segment: &Path) {
     let old = disk.content(before).unwrap_or_default();
     disk.edit(segment, |content| {

@@ -1,6 +1,5 @@
-//! What happens next: events ordered by time, and by the order of their making where times agree.
-//!
-//! Nothing else in the simulator moves time.
+//! Simulated time and the event queue. Events are ordered by time, with ties broken by insertion
+//! order.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -8,18 +7,18 @@ use std::collections::BinaryHeap;
 /// A point in simulated time, in nanoseconds since the run began.
 pub type Nanos = u64;
 
-/// Nanoseconds of a microsecond.
+/// One microsecond, in nanoseconds.
 pub const US: Nanos = 1_000;
-/// Nanoseconds of a millisecond.
+/// One millisecond, in nanoseconds.
 pub const MS: Nanos = 1_000_000;
-/// Nanoseconds of a second.
+/// One second, in nanoseconds.
 pub const S: Nanos = 1_000_000_000;
 
-/// Events to come.
+/// A priority queue of scheduled events.
 #[derive(Debug)]
 pub struct Queue<E> {
-    /// Time and number of each event, and where in `events` it is: events are large, and stay where
-    /// they are while the heap is put in order.
+    /// The time, sequence number and index into `events` of each event. Events are large, so they
+    /// are stored outside the heap to avoid moving them.
     heap: BinaryHeap<Reverse<(Nanos, u64, usize)>>,
     events: Vec<Option<E>>,
     free: Vec<usize>,
@@ -27,7 +26,7 @@ pub struct Queue<E> {
 }
 
 impl<E> Queue<E> {
-    /// Nothing to come.
+    /// Creates an empty queue.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -38,7 +37,7 @@ impl<E> Queue<E> {
         }
     }
 
-    /// `event` happens at `at`, after everything that was already to happen then.
+    /// Schedules `event` for time `at`, after any events already scheduled for that time.
     pub fn push(&mut self, at: Nanos, event: E) {
         let place = self.free.pop().unwrap_or_else(|| {
             self.events.push(None);
@@ -49,14 +48,14 @@ impl<E> Queue<E> {
         self.made += 1;
     }
 
-    /// When the next event happens.
+    /// Returns the time of the next event.
     #[must_use]
     pub fn next_at(&self) -> Option<Nanos> {
         let Reverse((at, ..)) = self.heap.peek()?;
         Some(*at)
     }
 
-    /// The next event.
+    /// Removes and returns the next event.
     pub fn pop(&mut self) -> Option<E> {
         let Reverse((.., place)) = self.heap.pop()?;
         self.free.push(place);

@@ -1,5 +1,5 @@
-//! Snapshots of the simulated nodes: made and stored by the background thread, and checked against
-//! the whole committed log as soon as they are there.
+//! Runs the background tasks that create and store snapshots, and checks each finished snapshot
+//! against the committed log.
 
 use crate::checkers::{States, Violation};
 use crate::mutant::Mutant;
@@ -12,11 +12,12 @@ use quorate_replica::replica::{SnapshotDone, SnapshotTask};
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{Disk, Outline, SnapshotInfo, SnapshotPlan, SnapshotRead};
 
-/// Whether `plan` gives another file than `made` if it has no outline, and reads the log.
+/// Returns whether rerunning `plan` from the log itself, without the cached outline, yields a
+/// different file than `made`.
 fn differs_when_read(disk: &SimDisk, plan: SnapshotPlan, made: &SnapshotInfo) -> bool {
     let (copy, path) = (disk.duplicate(), made.path(&log_dir()));
     let plan = plan.with_outline(&Outline::new(Offset(i64::MAX), 0));
-    // The disk may fail, and the log may be damaged.
+    // Errors do not count, because the disk may fail and the log may be damaged.
     copy.remove(&path).is_ok()
         && plan.run(&copy, &mut |_| true).is_ok()
         && copy.content(&path) != disk.content(&path)
@@ -36,7 +37,7 @@ impl World {
         let is_made = matches!(task, SnapshotTask::Make { .. });
         let made_ms = true_wall_ms(self.now);
         let disk = &self.nodes[node].disk;
-        // A state saves itself only once.
+        // A state machine's save callback can run only once.
         let can_repeat = self.program.is_none() && self.scenario.mutant.is_none();
         let again = match &task {
             SnapshotTask::Make { plan, .. } if can_repeat => Some(plan.clone()),
@@ -69,13 +70,13 @@ impl World {
             let end = info.id.offset.0.unsigned_abs();
             self.trace.note(self.now, node, what, end, info.bytes);
             if self.program.is_some() {
-                // The states that restore it are checked.
+                // State machine snapshots are checked when they are restored.
                 return Ok(Input::SnapshotDone(Box::new(done)));
             }
             self.checkers.states.follow(self.checkers.committed.log());
             if is_made {
                 self.stats.snapshots += 1;
-                // Its log may have grown since the last commit.
+                // The node's log may have grown since the last commit.
                 self.follow_policy(node);
                 let disk = &self.nodes[node].disk;
                 let bytes = disk.content(&info.path(&log_dir())).unwrap_or_default();
@@ -109,7 +110,7 @@ impl World {
         let end = info.id.offset;
         let read = SnapshotRead::records(&log_dir(), info, Offset(0), end, usize::MAX / 2);
         let Ok(bytes) = read.run(disk) else {
-            // Its disk failed.
+            // An injected disk fault prevents the check.
             return Ok(());
         };
         let found = States::state_in(&bytes);
@@ -119,7 +120,8 @@ impl World {
         states.check_snapshot(id, (first, end), &found, made_ms, tombstones_ms)
     }
 
-    /// What a node has in the end: its snapshot and its log stand for what all records do.
+    /// Checks that a node's final snapshot and log together yield the same key-value state as the
+    /// committed records.
     pub(crate) fn check_final_state(&mut self, node: usize) -> Result<(), Violation> {
         self.checkers.states.follow(self.checkers.committed.log());
         let Some(running) = &self.nodes[node].running else {
@@ -132,7 +134,7 @@ impl World {
             let read = SnapshotRead::records(&log_dir(), info, Offset(0), end, usize::MAX / 2);
             found = States::state_in(&read.run(&self.nodes[node].disk).unwrap_or_default());
         }
-        // The log itself was compared batch by batch.
+        // The log itself is compared batch by batch elsewhere.
         let end = self.checkers.committed.log().end();
         let start = replica
             .raft()

@@ -1,32 +1,31 @@
-//! The voters that each log names, for the checkers and the operator.
+//! Tracks the voter sets in each node's log, for the checkers and for fault injection.
 
 use crate::checkers::Entry;
 use quorate_format::LoggedVoters;
 use quorate_raft::{Offset, ReplicaKey};
 use std::collections::BTreeMap;
 
-/// A set of voters that some log names.
+/// A voter set that was appended to a log.
 #[derive(Clone, Debug)]
 pub(crate) struct Set {
     pub(crate) voters: Vec<ReplicaKey>,
 }
 
-/// What logs say of voters.
+/// The voter sets in all nodes' logs.
 #[derive(Debug, Default)]
 pub(crate) struct VoterSets {
-    /// By the content of the batch.
+    /// Every appended voter set, by the content hash of its batch.
     pub(crate) by_content: BTreeMap<u64, Set>,
-    /// Of each log, ascending, as far as its node has appended it: where they stand, and their
-    /// contents.
+    /// The offsets and content hashes of the voter sets in each node's log, in offset order.
     by_log: BTreeMap<usize, Vec<(Offset, u64)>>,
-    /// The voters before any record names them.
+    /// The initial voters, which apply until the log contains a voter set.
     pub(crate) first: Vec<ReplicaKey>,
-    /// The quorum has agreed that its log names the voters.
+    /// Whether a voter set has been committed to the log or was written at format time.
     pub(crate) are_logged: bool,
 }
 
 impl VoterSets {
-    /// A node appends a batch that names voters.
+    /// Records that a node has appended a voter set.
     pub(crate) fn on_append(&mut self, node: usize, entry: Entry, set: &LoggedVoters) {
         let sets = self.by_log.entry(node).or_default();
         sets.push((entry.base, entry.content));
@@ -34,14 +33,14 @@ impl VoterSets {
         self.by_content.insert(entry.content, Set { voters });
     }
 
-    /// A node cuts its log.
+    /// Forgets the voter sets that a node has truncated from its log.
     pub(crate) fn on_cut(&mut self, node: usize, end: Offset) {
         if let Some(sets) = self.by_log.get_mut(&node) {
             sets.retain(|(base, _)| *base < end);
         }
     }
 
-    /// A node starts with this log.
+    /// Rebuilds a node's list of voter sets from its recovered or replaced log.
     pub(crate) fn on_found(&mut self, node: usize, entries: &[Entry]) {
         let control = entries.iter().filter(|entry| entry.is_control);
         let named = control.filter(|entry| self.by_content.contains_key(&entry.content));
@@ -49,7 +48,7 @@ impl VoterSets {
         self.by_log.insert(node, sets);
     }
 
-    /// The sets of one log, from its end back to the first one before `committed`.
+    /// Returns the last voter set below `committed` in a node's log and all later ones.
     pub(crate) fn newest_of(&self, node: usize, committed: Offset) -> impl Iterator<Item = &Set> {
         let sets = self.by_log.get(&node).map_or(&[][..], |sets| sets);
         let older = sets.partition_point(|(base, _)| *base < committed);
@@ -57,7 +56,7 @@ impl VoterSets {
         newest.map(|(_, content)| &self.by_content[content])
     }
 
-    /// The voters that count for a node by what it has appended.
+    /// Returns the latest voter set that a node has appended, or the initial voters.
     pub(crate) fn of(&self, node: usize) -> &[ReplicaKey] {
         let newest = self.by_log.get(&node).and_then(|sets| sets.last());
         newest.map_or(&self.first, |(_, content)| &self.by_content[content].voters)

@@ -1,4 +1,4 @@
-//! What is said on one connection between voters, frame by frame, for somebody who listens.
+//! Decodes the traffic on a relayed connection between voters and reports it to a [`Witness`].
 
 use bytes::Bytes;
 use quorate_raft::NodeId;
@@ -9,29 +9,29 @@ use quorate_wire::{
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Listens to what voters say to each other: every request and answer as it leaves its sender,
-/// whether it arrives or not.
+/// Callbacks that observe the traffic between voters. Each request and response is reported when
+/// the relay reads it, whether or not it is later delivered.
 pub trait Witness: Send + Sync {
-    /// `from` asks `to`.
+    /// Called when voter `from` sends a request to voter `to`.
     fn on_request(&self, from: NodeId, to: NodeId, request: &ApiRequest);
 
-    /// `from`, which was asked `request` by `to`, answers.
+    /// Called when voter `from` responds to a request from voter `to`.
     fn on_answer(&self, from: NodeId, to: NodeId, request: &ApiRequest, answer: &ApiResponse);
 
-    /// `from` sent `to` something that cannot be read.
+    /// Called when voter `from` sends voter `to` a frame that cannot be decoded.
     fn on_nonsense(&self, from: NodeId, to: NodeId, error: DecodeError);
 }
 
-/// One connection, from `requester` to `asked`.
+/// The decoding state shared by both directions of a connection from `requester` to `asked`.
 pub(crate) struct Conversation {
     requester: NodeId,
     asked: NodeId,
     witness: Arc<dyn Witness>,
-    /// Not answered yet, with their versions, by correlation id.
+    /// Requests that await a response, with their API versions, keyed by correlation id.
     open: Mutex<HashMap<i32, (i16, ApiRequest)>>,
 }
 
-/// One direction of a conversation.
+/// The frame decoder for one direction of a connection.
 pub(crate) struct Ear {
     conversation: Arc<Conversation>,
     hears_responses: bool,
@@ -39,7 +39,7 @@ pub(crate) struct Ear {
 }
 
 impl Conversation {
-    /// The ears for requests and for responses.
+    /// Creates the request decoder and the response decoder of a connection, in that order.
     pub(crate) fn between(requester: NodeId, asked: NodeId, witness: Arc<dyn Witness>) -> [Ear; 2] {
         let conversation = Arc::new(Self {
             requester,
@@ -90,7 +90,7 @@ impl Conversation {
 }
 
 impl Ear {
-    /// Hears the next bytes.
+    /// Buffers `bytes` and reports every complete message to the witness.
     pub(crate) fn hear(&mut self, bytes: &[u8]) {
         self.frames.received(bytes);
         let conversation = &self.conversation;

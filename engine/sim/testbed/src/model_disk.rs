@@ -1,7 +1,15 @@
-//! A real file system on a modelled disk, whose power can be cut.
+//! A real file system on a modelled disk, for simulating power loss and slow devices.
 //!
-//! The kernel sees a loop device with direct I/O. Its file is served by this process through FUSE,
-//! so each write and each flush of the device arrives here. This needs root.
+//! Killing a process does not test durability, because its unflushed writes survive in the kernel's
+//! and the disk's caches. This module therefore implements the disk itself:
+//!
+//! ```text
+//! node -> ext4 or XFS -> loop device -> FUSE file -> Device (timing) -> Medium (bytes, cache)
+//! ```
+//!
+//! The loop device uses direct I/O, and this process serves its backing file, so the model sees
+//! every write and flush. A power cut can discard any sector write that is still in the modelled
+//! write cache. Setting up the disk requires root.
 
 mod device;
 mod image_file;
@@ -20,21 +28,22 @@ use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 use tempfile::TempDir;
 
-/// The kernel closes the files of a ring some time after its process has ended.
+/// How long to retry unmounting. The kernel closes an io_uring's files some time after its process
+/// exits, and the file system is busy until then.
 const UNMOUNT_LIMIT: Duration = Duration::from_secs(60);
 
-/// The file system on a modelled disk. Both have a journal.
+/// The journaling file system to create on a modelled disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSystem {
-    /// Needs `mkfs.ext4`.
+    /// The ext4 file system. Requires `mkfs.ext4`.
     Ext4,
-    /// Needs `mkfs.xfs`, and at least 300 MB.
+    /// The XFS file system. Requires `mkfs.xfs` and a disk of at least 300 MB.
     Xfs,
 }
 
 impl FileSystem {
     fn make(self, device: &str) -> io::Result<String> {
-        // Nothing is left to a kernel thread, whose writes would be counted later.
+        // Disable lazy initialization, whose background writes would distort the I/O counters.
         let at_once = "nodiscard,lazy_itable_init=0,lazy_journal_init=0";
         match self {
             Self::Ext4 => run(Command::new("mkfs.ext4").args(["-qb4096", "-E", at_once, device])),
@@ -46,31 +55,33 @@ impl FileSystem {
 /// The properties of a modelled disk.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskModel {
-    /// Its size. Only the written part takes memory.
+    /// The disk's capacity in bytes. Only the written part uses memory.
     pub bytes: usize,
-    /// The file system to make.
+    /// The file system to create on the disk.
     pub file_system: FileSystem,
-    /// Without a write cache, each finished write is durable, and the kernel sends no flushes.
+    /// Whether the disk has a volatile write cache. Without one, every completed write is durable
+    /// and the kernel sends no flushes.
     pub has_write_cache: bool,
-    /// The time that requests take.
+    /// The disk's latencies and rate limits.
     pub speed: DiskSpeed,
 }
 
-/// A mounted, modelled disk. Its processes must end before it is dropped.
+/// A modelled disk with a mounted file system. Processes that use the disk must exit before it is
+/// dropped.
 pub struct ModelDisk {
     model: DiskModel,
     device: Device,
-    /// Such as `/dev/loop3`, while it is attached.
+    /// The path of the attached loop device, such as `/dev/loop3`.
     loop_device: Option<String>,
     _session: BackgroundSession,
     folder: TempDir,
 }
 
 impl ModelDisk {
-    /// Whether this process can have modelled disks.
+    /// Checks that the devices, privileges and tools needed for a modelled disk are available.
     ///
     /// # Errors
-    /// Names what is missing.
+    /// Returns a message that names the missing prerequisite.
     pub fn check_machine() -> Result<(), String> {
         for device in ["/dev/fuse", "/dev/loop-control"] {
             let opened = fs::File::options().write(true).open(device);
@@ -82,10 +93,10 @@ impl ModelDisk {
         Ok(())
     }
 
-    /// Makes a disk with an empty file system, and mounts it in a new folder of `parent`.
+    /// Creates a disk with an empty file system and mounts it in a new directory under `parent`.
     ///
     /// # Errors
-    /// See [`Self::check_machine`].
+    /// Returns an error if any setup step fails. See [`Self::check_machine`] for the prerequisites.
     pub fn new(parent: &Path, model: DiskModel) -> io::Result<Self> {
         let folder = tempfile::tempdir_in(parent)?;
         let served = folder.path().join("fuse");
@@ -106,33 +117,34 @@ impl ModelDisk {
         Ok(disk)
     }
 
-    /// The root of its file system.
+    /// Returns the mount point of the disk's file system.
     #[must_use]
     pub fn path(&self) -> PathBuf {
         self.folder.path().join("mounted")
     }
 
-    /// The requests that it has finished so far.
+    /// Returns the counters of the I/O requests completed so far.
     #[must_use]
     pub fn counts(&self) -> DiskCounts {
         self.device.medium().counts
     }
 
-    /// Until its next power cut, the disk reports flushes as done and keeps the data in its cache.
+    /// Makes the disk acknowledge flushes without persisting any data, until the next power cut.
     pub fn ignore_flushes(&self) {
         self.device.medium().ignores_flushes = true;
     }
 
-    /// Cuts the power: all requests fail from now on. `is_lost` decides on each unflushed write of
-    /// each sector. Returns the number of lost ones.
+    /// Cuts the power, so that all requests fail until [`Self::power_on`]. `is_lost` decides
+    /// whether an unflushed sector write is discarded. Returns the number of discarded sector
+    /// writes.
     pub fn cut_power(&self, is_lost: impl FnMut() -> bool) -> u64 {
         self.device.medium().cut_power(is_lost)
     }
 
-    /// Mounts the file system again after a cut, as a boot would. The page cache is gone.
+    /// Remounts the file system after a power cut. Like a reboot, this discards its page cache.
     ///
     /// # Errors
-    /// A process still uses the disk, or the file system cannot recover.
+    /// Returns an error if a process still uses the disk or the file system cannot recover.
     pub fn power_on(&mut self) -> io::Result<()> {
         let end = Instant::now() + UNMOUNT_LIMIT;
         self.device.set_speed(DiskSpeed::UNLIMITED);
@@ -197,7 +209,7 @@ fn set_write_cache(loop_device: &str, has_cache: bool) -> io::Result<()> {
     fs::write(format!("/sys/block/{name}/queue/write_cache"), mode)
 }
 
-/// The output of a command that succeeds.
+/// Runs `command` and returns its trimmed stdout, or an error with its stderr if it fails.
 fn run(command: &mut Command) -> io::Result<String> {
     let output = command.output()?;
     let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();

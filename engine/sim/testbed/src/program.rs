@@ -1,14 +1,14 @@
-//! The program under test: the one that was built with whoever asks.
+//! Locates the `quorate` binary that belongs to the same build as the running executable.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// `quorate` beside the running program. Under cargo it is built first, so that it is not an old
-/// one.
+/// Returns the path of the `quorate` binary next to the running executable. When run under cargo,
+/// it rebuilds the binary first so that it is up to date.
 ///
 /// # Errors
-/// It is not there, or does not build.
+/// Returns an error if the binary is missing or the build fails.
 pub fn own_quorate() -> Result<PathBuf, Box<dyn Error>> {
     let own = std::env::current_exe()?;
     let directory = own
@@ -28,7 +28,7 @@ pub fn own_quorate() -> Result<PathBuf, Box<dyn Error>> {
     }
 }
 
-/// Builds into the directory that this program was built into: `TARGET/PROFILE`.
+/// Builds `quorate` into `directory`, which has the form `TARGET/PROFILE`.
 fn build_quorate(cargo: &Path, directory: &Path) -> Result<(), Box<dyn Error>> {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../Cargo.toml");
     let mut command = Command::new(cargo);

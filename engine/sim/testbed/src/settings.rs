@@ -1,16 +1,16 @@
-//! The configuration of a node, in which tests replace single values.
+//! An editable node configuration that lets tests override individual keys.
 
 use std::fmt;
 
-/// Keys and values, in the order in which they were first set.
+/// Configuration keys and values, in the order in which the keys were first set.
 #[derive(Default)]
 pub(crate) struct Settings(Vec<(String, String)>);
 
 impl Settings {
-    /// Takes `KEY=VALUE`, one or several a line, in place of what these keys had.
+    /// Applies `KEY=VALUE` settings, one per line, replacing any previous values.
     ///
     /// # Errors
-    /// A line has no `=`.
+    /// Returns an error if a non-blank line has no `=`.
     pub(crate) fn set(&mut self, lines: &str) -> Result<(), String> {
         for line in lines.lines().filter(|line| !line.trim().is_empty()) {
             let (key, value) = line
@@ -25,19 +25,19 @@ impl Settings {
         Ok(())
     }
 
-    /// The value of a key that is there.
+    /// Returns the value of `key`, if it is set.
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
         let found = self.0.iter().find(|(found, _)| found == key);
         found.map(|(_, value)| &value[..])
     }
 
-    /// HOST:PORT where a listener is reached from this machine.
+    /// Returns the `HOST:PORT` at which the listener `name` is reachable from this machine.
     pub(crate) fn listener(&self, name: &str) -> Option<String> {
         let listeners = self.get("listeners")?.split(',');
         let mut addresses =
             listeners.filter_map(|listener| listener.strip_prefix(name)?.strip_prefix("://"));
         let address = addresses.next()?;
-        // Without a host it listens on all interfaces.
+        // A listener without a host binds to all interfaces.
         let host = if address.starts_with(':') {
             "127.0.0.1"
         } else {
@@ -47,7 +47,7 @@ impl Settings {
     }
 }
 
-/// A configuration file. An empty value leaves its key out.
+/// Formats the settings as a configuration file, omitting keys with empty values.
 impl fmt::Display for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut there = self.0.iter().filter(|(_, value)| !value.is_empty());

@@ -1,15 +1,15 @@
-//! Takes the corpus apart for libFuzzer, and puts it together again:
-//! `cargo run -p quorate-fuzz --example corpus -- unpack DIR` (or `pack DIR`), a directory for each
-//! target in DIR.
+//! Converts between the packed corpus and libFuzzer's layout, which has one subdirectory of `DIR`
+//! per target: `cargo run -p quorate-fuzz --example corpus -- unpack DIR` (or `pack DIR`).
 
 use quorate_fuzz::{TARGETS, corpus};
 use std::path::Path;
 use std::{fs, io};
 
-/// Larger inputs are left out of the repository: they find nothing that small ones do not.
+/// The maximum size of an input stored in the repository. Larger inputs find nothing that small
+/// ones miss.
 const INPUT_BYTES_MAX: u64 = 400;
 
-/// Except that a mark is a block.
+/// The maximum input size for the `marks` target, whose inputs are a whole disk block.
 const MARK_BYTES_MAX: u64 = 4200;
 
 fn main() -> io::Result<()> {

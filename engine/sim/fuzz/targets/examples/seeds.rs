@@ -1,4 +1,4 @@
-//! Writes first inputs for every target, from which libFuzzer goes on:
+//! Writes the seed inputs from which libFuzzer starts:
 //! `cargo run -p quorate-fuzz --example seeds -- /tmp/corpus`.
 
 use bytes::Bytes;
@@ -59,7 +59,7 @@ fn main() {
         out.put("admin", request.as_bytes());
         out.put("encrypted", &[&[1, 1, 3], request.as_bytes()].concat());
     }
-    // How a client's first message of TLS begins, without an end and of no length.
+    // The start of a TLS ClientHello, once truncated and once with zero length.
     for start in [
         [22, 3, 1, 0, 200, 1, 0, 0, 196],
         [22, 3, 3, 0, 0, 1, 0, 0, 0],
@@ -342,7 +342,7 @@ fn response(api: ApiKey) -> Option<ApiResponse> {
         ApiKey::AlterUserScramCredentials => {
             ApiResponse::AlterUserScramCredentials(Default::default())
         }
-        #[allow(unreachable_patterns)] // APIs to come
+        #[allow(unreachable_patterns)] // covers future APIs
         _ => return None,
     })
 }
@@ -414,7 +414,8 @@ fn framed(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes()[..], &head, body].concat()
 }
 
-/// Inputs of `node`: a leader of one or three voters, and one request.
+/// Writes seeds for the `node` target that send one request to a sole leader, to a leader of three
+/// voters, and to an unelected voter.
 fn steps(out: &mut Out, kind: u8, api: u8, version: u8, body: &[u8]) {
     let lane = if kind == 0 { 0 } else { 2 };
     let length = (body.len() as u16).to_be_bytes();

@@ -1,9 +1,9 @@
-//! HTTP as a stranger speaks it to the admin listener: what is decided about the first bytes stays
-//! decided, whatever follows.
+//! Fuzzes the admin listener's HTTP parser. Once it has accepted or rejected a prefix, further
+//! bytes must not make the request incomplete again.
 
 use quorate_observe::admin::is_request;
 
-/// Input: the bytes of a connection.
+/// Parses every prefix of `data` as an HTTP request.
 pub fn admin(data: &[u8]) {
     let mut decided = None;
     for end in 0..=data.len() {

@@ -1,23 +1,24 @@
-//! The corpus in the repository: one file per target, since thousands of tiny ones are no pleasure.
+//! The fuzz corpus in the repository, packed into one file per target to avoid thousands of tiny
+//! files.
 //!
-//! A file is a row of inputs, each behind its length (uint32, big-endian). libFuzzer wants
-//! directories: `cargo run -p quorate-fuzz --example corpus -- unpack DIR` makes them, `pack DIR`
-//! goes the other way.
+//! A file is a sequence of inputs, each prefixed with its length as a big-endian `u32`. libFuzzer
+//! needs directories: `cargo run -p quorate-fuzz --example corpus -- unpack DIR` creates them, and
+//! `pack DIR` converts them back.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The file of `target`.
+/// Returns the path of the corpus file for `target`.
 #[must_use]
 pub fn path(target: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus");
     dir.join(format!("{target}.inputs"))
 }
 
-/// All inputs of `target`.
+/// Reads all corpus inputs of `target`.
 ///
 /// # Errors
-/// What the file system says; `InvalidData` for a file that is cut off.
+/// Returns any I/O error, or `InvalidData` if the file is truncated.
 pub fn read(target: &str) -> io::Result<Vec<Vec<u8>>> {
     let bytes = fs::read(path(target))?;
     let mut rest = &bytes[..];
@@ -34,10 +35,11 @@ pub fn read(target: &str) -> io::Result<Vec<Vec<u8>>> {
     Ok(inputs)
 }
 
-/// Replaces the inputs of `target`; sorted, so that a change shows as one.
+/// Replaces the corpus of `target`. The inputs are sorted and deduplicated, so the file changes
+/// only if the set of inputs does.
 ///
 /// # Errors
-/// What the file system says.
+/// Returns any I/O error.
 pub fn write(target: &str, mut inputs: Vec<Vec<u8>>) -> io::Result<()> {
     inputs.sort();
     inputs.dedup();

@@ -1,4 +1,4 @@
-//! The frames, the JSON, the commands and the saved store of `quorate-etcd`.
+//! Fuzzes the gRPC and JSON framing, the commands and the store serialization of `quorate-etcd`.
 
 use bytes::Bytes;
 use quorate_etcd::api::checks::{check, check_shape};
@@ -9,7 +9,8 @@ use quorate_etcd::state::saved::{load, save};
 use quorate_etcd::state::store::{Command, Store};
 use quorate_etcd::state::watches::{Progress, Watches};
 
-/// The messages before the first error, if `data` arrives in pieces of this size.
+/// Feeds `data` to a framer in chunks of `size` bytes, and returns the messages before the first
+/// error.
 fn cut(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
     let (mut framer, mut all) = (Framer::new(format, 4096), Vec::new());
     let _ = data.chunks(size).try_for_each(|piece| {
@@ -20,7 +21,8 @@ fn cut(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
     all
 }
 
-/// No command stops the state, also one that no server would propose. A failed one changes nothing.
+/// Applies `data` as commands to an etcd store. No command may panic, even one that a server would
+/// never propose, and a failed command must leave the store unchanged.
 pub fn etcd(data: &[u8]) {
     let _ = load(&mut &*data);
     for format in [Format::Grpc, Format::Json] {
@@ -62,7 +64,8 @@ pub fn etcd(data: &[u8]) {
     }
 }
 
-/// The same commands in both formats, and the store that they make.
+/// Returns seed inputs for the `etcd` target: the same commands as JSON and as gRPC, and the
+/// resulting serialized store.
 pub fn etcd_seeds() -> Vec<Vec<u8>> {
     let json = br#"{"grant":{"ID":1,"TTL":9}} {"create_request":{"range_end":"AA","prev_kv":true}}
         {"put":{"key":"YQ","value":"dg","lease":1}} {"put":{"key":"YQ","ignore_lease":true}}

@@ -1,4 +1,5 @@
-//! Streams cut anywhere: what comes out of a connection must not depend on how its bytes arrived.
+//! Fuzzes framing. A connection's output must not depend on how its input stream is split into
+//! chunks.
 
 use crate::source::Source;
 use quorate_client::outbound::Outbound;
@@ -6,10 +7,12 @@ use quorate_net::{Connection, Inbound, Limits};
 use quorate_security::Channel;
 use quorate_wire::{ApiKey, ApiResponse, ListenerKind};
 
-/// Small, so that inputs reach it.
+/// The frame size limit, kept small so that fuzz inputs can exceed it.
 const FRAME_BYTES_MAX: usize = 4096;
 
-/// Input: listener kind, how many bytes say where the stream is cut, these bytes, the stream.
+/// Compares whole and chunked delivery of a stream. The input consists of a byte that selects the
+/// client or server side, the listener kind, the number of chunk sizes, the chunk sizes, and the
+/// stream.
 pub fn frames(data: &[u8]) {
     let mut source = Source::new(data);
     let is_peer = source.byte() & 2 != 0;
@@ -27,7 +30,8 @@ pub fn frames(data: &[u8]) {
     }
 }
 
-/// The stream in pieces as long as `cuts` say, in turn; in one piece without any.
+/// Splits `stream` into chunks of `cut + 1` bytes, cycling through `cuts`. Does not split it if
+/// `cuts` is empty.
 pub(crate) fn pieces<'s>(mut stream: &'s [u8], cuts: &[u8]) -> Vec<&'s [u8]> {
     let mut pieces = Vec::new();
     let mut lengths = cuts.iter().cycle();
@@ -42,7 +46,8 @@ pub(crate) fn pieces<'s>(mut stream: &'s [u8], cuts: &[u8]) -> Vec<&'s [u8]> {
     pieces
 }
 
-/// All that a server hears and says: its requests, its responses, and how the connection ended.
+/// Feeds `stream` to a server connection. Returns the decoded requests, the response bytes and the
+/// final connection state.
 pub(crate) fn requests_of(
     kind: ListenerKind,
     stream: &[u8],
@@ -51,7 +56,7 @@ pub(crate) fn requests_of(
     requests_over(kind, stream, cuts, &mut Channel::default())
 }
 
-/// The same over a channel that may be encrypted.
+/// Like [`requests_of`], but through `channel`, which may use TLS.
 pub(crate) fn requests_over(
     kind: ListenerKind,
     stream: &[u8],
@@ -81,7 +86,7 @@ pub(crate) fn requests_over(
     (heard, said, end)
 }
 
-/// Takes and responds to all whole requests. Why the connection must be closed, if it must.
+/// Handles all complete requests. Returns the error if the connection must be closed.
 fn hear(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> {
     loop {
         match connection.next_request() {
@@ -92,7 +97,8 @@ fn hear(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> 
     }
 }
 
-/// Every second request gets a response, the others have no response.
+/// Records a request. Responds only to even-numbered requests that are ApiVersions, and skips the
+/// rest.
 fn answer(connection: &mut Connection, inbound: Inbound, heard: &mut Vec<String>) {
     let Inbound {
         slot,
@@ -111,7 +117,8 @@ fn answer(connection: &mut Connection, inbound: Inbound, heard: &mut Vec<String>
     }
 }
 
-/// All that a client hears.
+/// Feeds `stream` to a client connection. Returns the decoded responses, whether the connection
+/// became ready, and its final state.
 fn answers_of(stream: &[u8], cuts: &[u8]) -> (Vec<String>, bool, String) {
     let mut outbound = Outbound::new("fuzz");
     let mut heard = Vec::new();

@@ -1,5 +1,5 @@
-//! Every API in every version, requests and responses: what is decoded can be encoded, and decoding
-//! that gives the same again.
+//! Fuzzes the request and response codecs of every API version. Any message that decodes must
+//! survive an encoding round trip.
 
 use crate::source::Source;
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use quorate_wire::apis::ServedApi;
 use quorate_wire::frame::{FRAME_BYTES_MAX, LENGTH_SIZE};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, RequestHeader, Writer};
 
-/// The listener kind, an API that it serves, and one of its versions.
+/// Chooses a listener kind, one of its APIs and a version from the fuzz input.
 pub(crate) fn choose_api(source: &mut Source<'_>) -> (ListenerKind, ApiKey, i16) {
     let kinds = [ListenerKind::Client, ListenerKind::Controller];
     let kind = *source.choose(&kinds);
@@ -16,7 +16,7 @@ pub(crate) fn choose_api(source: &mut Source<'_>) -> (ListenerKind, ApiKey, i16)
     (kind, api, version)
 }
 
-/// APIs that came after the corpus was made, in two steps.
+/// The APIs that were added after the corpus was created, grouped in order of addition.
 const LATER: [&[ApiKey]; 2] = [
     &[
         ApiKey::OffsetCommit,
@@ -49,11 +49,11 @@ const LATER: [&[ApiKey]; 2] = [
     ],
 ];
 
-/// The connection answers these itself.
+/// The SASL APIs, which the connection handles internally.
 const LOGIN: [ApiKey; 2] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
 
-/// What a listener of this kind serves, in the order in which inputs number it. Later APIs stand
-/// last, so that older inputs keep their meaning.
+/// Returns the APIs of a listener kind in the order in which fuzz inputs index them. Newer APIs
+/// come last, so that existing inputs keep their meaning.
 #[must_use]
 pub fn apis(kind: ListenerKind) -> Vec<ServedApi> {
     let mut apis = kind.apis().to_vec();
@@ -61,7 +61,7 @@ pub fn apis(kind: ListenerKind) -> Vec<ServedApi> {
     apis
 }
 
-/// An API that a listener of this kind serves, and one of its versions.
+/// Chooses one of a listener's APIs and a version from the fuzz input.
 pub(crate) fn choose_api_of(kind: ListenerKind, source: &mut Source<'_>) -> (ApiKey, i16) {
     let apis = apis(kind);
     let (api, versions) = source.choose(&apis);
@@ -69,13 +69,14 @@ pub(crate) fn choose_api_of(kind: ListenerKind, source: &mut Source<'_>) -> (Api
     (*api, *source.choose(&versions))
 }
 
-/// To which kind of listener an input of [`requests`] goes, and as what.
+/// Returns the listener kind, API and version that an input of [`requests`] selects.
 #[must_use]
 pub fn addressee(input: &[u8]) -> (ListenerKind, ApiKey, i16) {
     choose_api(&mut Source::new(input))
 }
 
-/// Input: listener kind, API, version, and the body of a request.
+/// Fuzzes request decoding. The input is one byte each for the listener kind, API and version,
+/// followed by the request body.
 pub fn requests(data: &[u8]) {
     let mut source = Source::new(data);
     let (kind, api, version) = choose_api(&mut source);
@@ -97,7 +98,7 @@ pub fn requests(data: &[u8]) {
     assert_eq!(through_connection, Ok(heard), "{api} {version}");
 }
 
-/// What a connection makes of a frame with this body.
+/// Frames `body`, feeds it to a new connection, and returns the decoded request.
 fn ask(
     kind: ListenerKind,
     api: ApiKey,
@@ -110,7 +111,7 @@ fn ask(
     Ok(taken.map(|inbound| inbound.request))
 }
 
-/// A request's frame.
+/// Builds a request frame from a length prefix, a header and `body`.
 pub(crate) fn frame(api: ApiKey, version: i16, correlation_id: i32, body: &[u8]) -> Vec<u8> {
     let header = RequestHeader {
         api_key: api.code(),
@@ -128,7 +129,8 @@ pub(crate) fn frame(api: ApiKey, version: i16, correlation_id: i32, body: &[u8])
     [&length[..], &head, body].concat()
 }
 
-/// Input: listener kind, API, version, and the body of a response, as a peer would send it.
+/// Fuzzes response decoding. The input is one byte each for the listener kind, API and version,
+/// followed by the response body.
 pub fn responses(data: &[u8]) {
     let mut source = Source::new(data);
     let (_, api, version) = choose_api(&mut source);

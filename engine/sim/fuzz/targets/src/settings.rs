@@ -1,10 +1,11 @@
-//! A configuration file: Java's properties, and the settings in them.
+//! Fuzzes the Java properties parser and the validation of the server configuration.
 
 use quorate_config::ServerConfig;
 use quorate_properties as properties;
 use std::path::Path;
 
-/// Input: the text of the file.
+/// Parses `data` as a configuration file, and checks the properties round trip and the invariants
+/// of an accepted configuration.
 pub fn settings(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let path = Path::new("server.properties");

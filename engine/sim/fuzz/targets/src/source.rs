@@ -1,7 +1,7 @@
-//! Decisions from the bytes of an input. At its end every response is the same, so that each input
-//! means something.
+//! Derives decisions from the bytes of a fuzz input. An exhausted input yields zeros, so every
+//! input is valid.
 
-/// The bytes not used yet.
+/// The unconsumed part of a fuzz input.
 pub(crate) struct Source<'a>(&'a [u8]);
 
 impl<'a> Source<'a> {
@@ -13,29 +13,29 @@ impl<'a> Source<'a> {
         self.0.is_empty()
     }
 
-    /// The next byte, 0 at the end.
+    /// Consumes one byte, or returns 0 if the input is exhausted.
     pub(crate) fn byte(&mut self) -> u8 {
         self.take(1).first().copied().unwrap_or_default()
     }
 
-    /// The next two bytes as a number.
+    /// Consumes two bytes as a big-endian number.
     pub(crate) fn word(&mut self) -> usize {
         usize::from(self.byte()) << 8 | usize::from(self.byte())
     }
 
-    /// Up to `count` bytes.
+    /// Consumes up to `count` bytes.
     pub(crate) fn take(&mut self, count: usize) -> &'a [u8] {
         let (taken, rest) = self.0.split_at(count.min(self.0.len()));
         self.0 = rest;
         taken
     }
 
-    /// All that is left.
+    /// Consumes all remaining bytes.
     pub(crate) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.0)
     }
 
-    /// One of `choices`, by the next byte.
+    /// Consumes one byte and uses it to select from `choices`.
     pub(crate) fn choose<'c, T>(&mut self, choices: &'c [T]) -> &'c T {
         &choices[usize::from(self.byte()) % choices.len()]
     }

@@ -1,4 +1,5 @@
-//! The small files of a data directory: what is read can be written, and reads the same again.
+//! Fuzzes the small state files of a data directory. Any file that decodes must survive an encoding
+//! round trip.
 
 use crate::source::Source;
 use quorate_config::meta_properties::Meta;
@@ -9,7 +10,8 @@ use quorate_format::{
 };
 use std::path::Path;
 
-/// Input: which file, then its content. The marker of a clean stop is read by `recovery`.
+/// Fuzzes a state file decoder. The first byte selects the file, and the rest is its content. The
+/// `recovery` target covers the clean shutdown marker.
 pub fn state_files(data: &[u8]) {
     let mut source = Source::new(data);
     let which = source.byte() % 5;

@@ -1,4 +1,5 @@
-//! The requests in flight of a modelled disk. A thread carries out each of them at its end.
+//! The request queue of a modelled disk. A worker thread executes each request at its scheduled
+//! completion time.
 
 use super::medium::Medium;
 use super::speed::{DiskSpeed, Schedule};
@@ -14,7 +15,8 @@ struct InFlight {
     finish: Box<dyn FnOnce(&mut Medium) + Send>,
 }
 
-/// Its thread ends with its last clone.
+/// A handle for submitting requests to a modelled disk. The worker thread exits when the last clone
+/// is dropped.
 #[derive(Clone)]
 pub(super) struct Device {
     medium: Arc<Mutex<Medium>>,
@@ -45,13 +47,13 @@ impl Device {
         *lock(&self.schedule) = Schedule::new(speed, Instant::now());
     }
 
-    /// Calls `finish` when a read or a write of `bytes` ends.
+    /// Schedules a read or write of `bytes` bytes, and calls `finish` at its completion time.
     pub(super) fn transfer(&self, bytes: usize, finish: impl FnOnce(&mut Medium) + Send + 'static) {
         let end = lock(&self.schedule).end_of_transfer(Instant::now(), bytes);
         self.submit(end, finish);
     }
 
-    /// Calls `finish` when a flush ends.
+    /// Schedules a flush, and calls `finish` at its completion time.
     pub(super) fn flush(&self, finish: impl FnOnce(&mut Medium) + Send + 'static) {
         let end = Instant::now() + lock(&self.schedule).speed.flush;
         self.submit(end, finish);
@@ -59,7 +61,7 @@ impl Device {
 
     fn submit(&self, end: Instant, finish: impl FnOnce(&mut Medium) + Send + 'static) {
         let finish = Box::new(finish);
-        // After a panic of the thread, the dropped request fails with an I/O error.
+        // If the worker thread has panicked, the request is dropped and fails with an I/O error.
         let _ = self.requests.send(InFlight { end, finish });
     }
 }

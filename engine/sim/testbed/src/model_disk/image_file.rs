@@ -1,7 +1,8 @@
-//! The FUSE file system with the one file behind the loop device.
+//! A FUSE file system whose only file backs the loop device.
 //!
-//! A file handle is the number of power cuts before it was opened. So nothing that the kernel still
-//! holds from before a cut can reach the disk after it.
+//! The value of a file handle is the number of power cuts at the time it was opened. Requests on an
+//! outdated handle fail, so I/O that the kernel queued before a cut cannot reach the disk
+//! afterwards.
 
 use super::device::Device;
 use fuser::{
@@ -16,10 +17,10 @@ use std::time::{Duration, UNIX_EPOCH};
 pub(super) const IMAGE_NAME: &str = "image";
 const IMAGE: INodeNo = INodeNo(2);
 
-/// Attributes never change, so the kernel may keep them.
+/// How long the kernel may cache file attributes, which never change.
 const VALID_FOR: Duration = Duration::from_secs(86_400);
 
-/// As many as a loop device sends.
+/// The limit on concurrent FUSE requests, which matches a loop device's queue depth.
 const IN_FLIGHT_MAX: u16 = 128;
 
 pub(super) struct ImageFile {
@@ -62,7 +63,8 @@ impl Filesystem for ImageFile {
         let overlaps = config.add_capabilities(InitFlags::FUSE_ASYNC_DIO).is_ok()
             && config.set_max_background(IN_FLIGHT_MAX).is_ok()
             && config.set_congestion_threshold(IN_FLIGHT_MAX).is_ok();
-        // A killed test may wait for its own disk. Linux 6.15 and later then end that wait.
+        // A killed test can hang on I/O to the disk that it was serving. On Linux 6.15 and later,
+        // this timeout aborts such requests.
         let _ = config.set_request_timeout(Duration::from_secs(120));
         match overlaps {
             true => Ok(()),

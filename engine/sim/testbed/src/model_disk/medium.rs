@@ -1,41 +1,41 @@
-//! The bytes of a modelled disk, and the part of them that a power cut can take back.
+//! The contents of a modelled disk, with an undo log of the writes that a power cut can lose.
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// The unit that is written whole or not at all.
+/// The size of a sector, which is the unit of atomic writes.
 const SECTOR_BYTES: usize = 512;
 
-/// Finished requests of a modelled disk.
+/// Counters of the I/O requests that a modelled disk has completed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounts {
-    /// Requests that read.
+    /// The number of read requests.
     pub reads: u64,
-    /// Their bytes.
+    /// The total number of bytes read.
     pub read_bytes: u64,
-    /// Requests that wrote.
+    /// The number of write requests.
     pub writes: u64,
-    /// Their bytes.
+    /// The total number of bytes written.
     pub written_bytes: u64,
-    /// Flushes of the write cache.
+    /// The number of write cache flushes.
     pub flushes: u64,
 }
 
-/// A write that is only in the cache.
+/// The undo record of a write that has not been flushed yet.
 struct Cached {
-    /// The count of writes before it.
+    /// The zero-based sequence number of the write.
     number: u64,
     position: usize,
     overwritten: Vec<u8>,
 }
 
 pub(super) struct Medium {
-    /// As a read sees them.
+    /// The disk contents visible to reads, including unflushed writes.
     bytes: Vec<u8>,
     has_cache: bool,
-    /// Oldest first.
+    /// The unflushed writes, oldest first.
     cache: VecDeque<Cached>,
     pub(super) ignores_flushes: bool,
-    /// Power cuts so far.
+    /// The number of power cuts so far.
     pub(super) cuts: u64,
     pub(super) counts: DiskCounts,
 }
@@ -75,7 +75,8 @@ impl Medium {
         self.counts.written_bytes += data.len() as u64;
     }
 
-    /// Ends a flush that began when `writes` writes had finished. It covers no later one.
+    /// Completes a flush. It covers only the first `writes` writes, which are those that had
+    /// completed when the flush was submitted.
     pub(super) fn flush(&mut self, writes: u64) {
         self.counts.flushes += 1;
         if !self.ignores_flushes {
@@ -83,7 +84,8 @@ impl Medium {
         }
     }
 
-    /// Each sector keeps its newest write that is not lost. Returns the number of lost ones.
+    /// Rolls each sector back to its newest write that was flushed or that `is_lost` spares.
+    /// Returns the number of sector writes undone.
     pub(super) fn cut_power(&mut self, mut is_lost: impl FnMut() -> bool) -> u64 {
         let mut kept = BTreeSet::new();
         let mut lost = 0;
@@ -110,7 +112,8 @@ mod tests {
 
     const BYTES: usize = 3 * SECTOR_BYTES;
 
-    /// Three sectors, each written with 1, 2 and 3. A flush began after the first write.
+    /// Creates three sectors that were filled with 1, then 2, then 3. Only the first write is
+    /// flushed.
     fn written(has_cache: bool) -> Medium {
         let mut medium = Medium::new(BYTES, has_cache);
         (1..=3).for_each(|value| medium.write(0, &[value; BYTES]));

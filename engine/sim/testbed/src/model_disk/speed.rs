@@ -1,28 +1,29 @@
-//! When a request to a modelled disk ends. The model has no jitter.
+//! Computes the completion times of requests to a modelled disk. The model has no jitter.
 
 use std::time::{Duration, Instant};
 
-/// An idle disk saves up its rates for this long.
+/// The maximum idle time that a disk can accumulate as burst credit against its rate limits.
 const BURST: Duration = Duration::from_millis(50);
 
-/// A larger request counts as several, as on cloud volumes.
+/// The largest request that counts as one operation against the IOPS limit. Larger requests count
+/// as several, as on cloud volumes.
 const REQUEST_BYTES_MAX: usize = 256 * 1024;
 
-/// The delays and rates of a modelled disk. Requests overlap as far as the rates allow.
+/// The latencies and rate limits of a modelled disk. Requests run concurrently within the limits.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskSpeed {
-    /// The time of a read or a write.
+    /// The latency of a read or write.
     pub request: Duration,
-    /// The time of a flush.
+    /// The latency of a flush.
     pub flush: Duration,
-    /// Reads and writes in a second, at most.
+    /// The maximum number of reads and writes per second (IOPS).
     pub requests_per_s: f64,
-    /// Their bytes in a second, at most.
+    /// The maximum combined read and write throughput, in bytes per second.
     pub bytes_per_s: f64,
 }
 
 impl DiskSpeed {
-    /// As fast as this machine can serve it.
+    /// A disk speed with no added latency and no rate limits.
     pub const UNLIMITED: Self = Self {
         request: Duration::ZERO,
         flush: Duration::ZERO,
@@ -31,7 +32,7 @@ impl DiskSpeed {
     };
 }
 
-/// Shares the rates among the requests, in the order of their arrival.
+/// A rate limiter that schedules disk requests in arrival order.
 pub(super) struct Schedule {
     pub(super) speed: DiskSpeed,
     requests_used_until: Instant,
@@ -47,7 +48,8 @@ impl Schedule {
         }
     }
 
-    /// The end of a read or a write that arrives now.
+    /// Charges a read or write arriving at `now` to the rate limits, and returns its completion
+    /// time.
     pub(super) fn end_of_transfer(&mut self, now: Instant, bytes: usize) -> Instant {
         let charge = |until: &mut Instant, amount: usize, rate: f64| {
             *until = (now - BURST).max(*until) + Duration::from_secs_f64(amount as f64 / rate);
