@@ -1,10 +1,12 @@
-//! The load generator: how long a commit takes, and how many a second there are.
+//! The `commit` benchmark, a load generator that measures commit latency and throughput.
 //!
-//! A client is one outstanding Produce with acks=all: it sends the next when the last got a
-//! response. Clients share a few connections, as threads of a program share a producer. Every
-//! response is checked: no error, and offsets that rise on each connection and are given out once.
+//! A client is one outstanding Produce request with `acks=all`, and sends its next request when the
+//! response arrives. Clients share a few connections, as an application's threads share a producer.
+//! Every response is checked: it must have no error, offsets must increase on each connection, and
+//! no offset may be assigned twice.
 //!
-//! `leader` finds out where to send, `load` drives the connections of `session` through one ring.
+//! `leader` discovers the leader, `session` implements one connection, and `load` drives all
+//! connections on one ring.
 
 pub(crate) mod bandwidth;
 pub(crate) mod leader;
@@ -14,15 +16,15 @@ pub(crate) mod session;
 mod tests;
 
 use crate::latency::Latencies;
+use crate::output;
 use crate::quorum::{Quorum, Setup};
 use crate::site::Site;
-use crate::told;
 use serde::Serialize;
 use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Most connections, however many clients there are.
+/// The maximum number of connections. Additional clients share them.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
 
 #[derive(clap::Args)]
@@ -69,15 +71,15 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// What is sent, and for how long.
+/// The workload and duration of one benchmark run.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// The key of all records. A compacted log needs one.
+    /// The key used for every record. A compacted log requires a key.
     pub(crate) key: Option<&'static [u8]>,
-    /// Most commits under way at once.
+    /// The maximum number of commits in flight.
     pub(crate) clients: usize,
-    /// Commits to begin each second. None: each client begins the next when the last got a
-    /// response.
+    /// The commits to start per second (open loop). With `None`, each client starts its next commit
+    /// when the previous one completes (closed loop).
     pub(crate) rate: Option<f64>,
     pub(crate) record_size: usize,
     pub(crate) warm_up: Duration,
@@ -86,7 +88,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// One client with records of 256 bytes, after a short warm-up.
+    /// Returns a plan for a single client with 256-byte records and a short warm-up.
     pub(crate) fn one_client(seconds: f64) -> Self {
         Self {
             key: None,
@@ -100,7 +102,7 @@ impl Plan {
     }
 }
 
-/// What one number of clients came to. Times in microseconds.
+/// The latency and throughput measured with one number of clients.
 #[derive(Debug, Serialize)]
 struct Figures {
     clients: usize,
@@ -112,7 +114,7 @@ struct Figures {
     mb_per_s: f64,
 }
 
-/// Measures each number of clients and prints the figures.
+/// Runs the benchmark for each number of clients and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     if arguments.clients.contains(&0) {
         return Err("--clients: at least 1".into());
@@ -150,7 +152,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     measure_all(|plan| load::run(&leader, plan), plans, arguments.json)
 }
 
-/// Measures each plan in turn and prints the figures.
+/// Runs the plans one after another and prints the results.
 pub(crate) fn measure_all(
     run: impl Fn(&Plan) -> Result<Latencies, Box<dyn Error>>,
     plans: impl Iterator<Item = Plan>,
@@ -159,10 +161,10 @@ pub(crate) fn measure_all(
     let mut all = Vec::new();
     for plan in plans {
         let figures = figures(&plan, &run(&plan)?);
-        told::tell(json, text(&figures));
+        output::print_line(json, text(&figures));
         all.push(figures);
     }
-    told::finish(json, &all)
+    output::finish(json, &all)
 }
 
 fn plan(arguments: &Arguments, clients: usize) -> Plan {

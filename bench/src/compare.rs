@@ -1,8 +1,11 @@
-//! Quorate beside other systems, in one run on one machine: the same records, the same number of
-//! commits under way, block by block in turn.
+//! The `compare` benchmark, which measures Quorate and other systems in one run on one machine.
 //!
-//! `contestant` says who takes part and which client asks them. `peers` has the other systems, and
-//! is only there with the feature of that name.
+//! Each combination of load and record size is a *cell* of the result table. Within a cell the
+//! systems alternate in short runs, called *blocks*, so that drift in the machine's speed affects
+//! them equally.
+//!
+//! `contestant` pairs each system with its client. `peers` starts the other systems, and is
+//! replaced by stubs unless the `peers` feature is enabled.
 
 mod contestant;
 #[cfg_attr(not(feature = "peers"), path = "compare/no_peers.rs")]
@@ -12,9 +15,9 @@ mod sustained;
 use crate::commit::Plan;
 use crate::latency::Latencies;
 use crate::meter::{Meter, Usage};
-use crate::told;
+use crate::output;
 use clap::ValueEnum;
-use contestant::{Contestant, Field};
+use contestant::{Contestant, Systems};
 use rustix::fs::syncfs;
 use serde::Serialize;
 use std::error::Error;
@@ -22,10 +25,11 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Most commits under way in an open loop.
+/// The maximum number of commits in flight under an open-loop load.
 const OPEN_LOOP_CLIENTS: usize = 1024;
 
-/// Who cannot do so much more than a rate in a closed loop is not asked for it in an open one.
+/// The factor by which a system's best throughput must exceed an open-loop rate. Slower systems are
+/// skipped at that rate.
 const HEADROOM: f64 = 1.1;
 
 #[derive(clap::Args)]
@@ -71,7 +75,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// Whom Quorate is compared with.
+/// A system that Quorate can be compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Peer {
     /// A server that only responds, without consensus and disk
@@ -86,24 +90,24 @@ enum Peer {
     KafkaRaft,
 }
 
-/// How commits are asked for.
+/// The way in which the load generator paces commits.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Loop {
-    /// So many under way, always.
+    /// A closed loop that keeps this many commits in flight.
     Closed(usize),
-    /// So many begun each second.
+    /// An open loop that starts this many commits per second.
     Open(f64),
 }
 
-/// What one contestant came to in one cell. Latencies in microseconds; one that so few commits do
-/// not tell is missing.
+/// The results of one system for one load and record size. A percentile is `None` if there are too
+/// few samples to estimate it.
 #[derive(Clone, Debug, Serialize)]
 struct Row {
     name: String,
     #[serde(rename = "loop")]
     kind: &'static str,
-    /// Commits under way, or begun each second.
+    /// The number of commits in flight (closed loop) or started per second (open loop).
     load: f64,
     record_size: usize,
     p50_us: Option<f64>,
@@ -120,35 +124,35 @@ struct Row {
     disk_flushes_per_commit: f64,
 }
 
-/// The blocks of one contestant in one cell.
+/// The accumulated measurements of one system for one load and record size.
 struct Cell {
     latencies: Latencies,
     usage: Usage,
     seconds: f64,
 }
 
-/// Measures all cells and prints them.
+/// Measures every system under every load and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     if arguments.rounds == 0 || arguments.in_flight.contains(&0) {
         return Err("--rounds and --in-flight: at least 1".into());
     }
-    let mut field = Field::start(arguments)?;
+    let mut systems = Systems::start(arguments)?;
     for peer in &arguments.peers {
         match peer {
-            Peer::Echo => field.add_echo()?,
-            Peer::Etcd => peers::add_etcd(&mut field, arguments)?,
-            Peer::Nats => peers::add_nats(&mut field, arguments)?,
-            Peer::Kafka => peers::add_kafka(&mut field, arguments)?,
-            // Its servers bring their load themselves.
+            Peer::Echo => systems.add_echo()?,
+            Peer::Etcd => peers::add_etcd(&mut systems, arguments)?,
+            Peer::Nats => peers::add_nats(&mut systems, arguments)?,
+            Peer::Kafka => peers::add_kafka(&mut systems, arguments)?,
+            // These servers generate their own load, so they are measured separately below.
             Peer::KafkaRaft => {}
         }
     }
-    field.warm_up()?;
+    systems.warm_up()?;
     let mut rows = Vec::new();
     for (rank, &record_size) in arguments.record_size.iter().enumerate() {
-        // Java gains from each further second, so the cell with one client is the last.
+        // The JVM keeps getting faster as it warms up, so the single-client load runs last.
         for &in_flight in arguments.in_flight.iter().rev() {
-            let chosen = field.contestants.iter();
+            let chosen = systems.contestants.iter();
             let chosen = chosen.filter(|one| rank == 0 || !one.is_brief);
             let cell = measure(arguments, chosen, Loop::Closed(in_flight), record_size)?;
             report(&mut rows, cell, arguments.json);
@@ -156,32 +160,32 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     let record_size = arguments.record_size.first().copied().unwrap_or(256);
     for &rate in &arguments.rate {
-        let chosen = field.contestants.iter();
+        let chosen = systems.contestants.iter();
         let chosen = chosen.filter(|one| !one.is_brief && best(&rows, one) > HEADROOM * rate);
         let cell = measure(arguments, chosen, Loop::Open(rate), record_size)?;
         report(&mut rows, cell, arguments.json);
     }
     if arguments.peers.contains(&Peer::KafkaRaft) {
         let ours = |rate| {
-            let ours = field.contestants.iter().take(1);
+            let ours = systems.contestants.iter().take(1);
             measure(arguments, ours, Loop::Open(rate), record_size)
         };
         let cell = peers::kafka_raft(arguments, record_size, ours)?;
         report(&mut rows, cell, arguments.json);
     }
     if let Some(seconds) = arguments.sustain {
-        sustained::measure(arguments, field, seconds, &mut rows)?;
+        sustained::measure(arguments, systems, seconds, &mut rows)?;
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
-/// Most commits a second of a contestant so far.
+/// Returns the highest throughput measured so far for a system, in commits per second.
 fn best(rows: &[Row], one: &Contestant) -> f64 {
     let own = rows.iter().filter(|row| row.name == one.name);
     own.map(|row| row.commits_per_s).fold(0.0, f64::max)
 }
 
-/// One cell of the table: each in turn, again and again.
+/// Measures the chosen systems under one load, alternating between them for several rounds.
 fn measure<'a>(
     arguments: &Arguments,
     chosen: impl Iterator<Item = &'a Contestant>,
@@ -204,7 +208,7 @@ fn measure<'a>(
     let chosen: Vec<&Contestant> = chosen.collect();
     let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
     for round in 0..arguments.rounds {
-        // Each round begins with another system.
+        // Rotate the order, so that the same system does not always run first.
         let first = round * chosen.len() / arguments.rounds;
         for index in (0..chosen.len()).cycle().skip(first).take(chosen.len()) {
             cells[index].add_block(arguments, chosen[index], &plan)?;
@@ -218,7 +222,7 @@ fn measure<'a>(
 
 fn report(rows: &mut Vec<Row>, more: Vec<Row>, json: bool) {
     for row in more {
-        told::tell(json, row.text());
+        output::print_line(json, row.text());
         rows.push(row);
     }
 }
@@ -241,14 +245,14 @@ impl Cell {
         let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
         let before = meter.read()?;
         let latencies = (one.run)(plan).map_err(|error| format!("{}: {error}", one.name))?;
-        // Its dirty pages count for it, and must not slow down the next one.
+        // Charge this system for its dirty pages, and keep them from slowing down the next system.
         syncfs(File::open(&arguments.dir)?)?;
-        // The warm-up is in the usage, so its part is taken off.
+        // The meter also covers the warm-up, so scale the usage to the measured interval.
         let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
         self.usage += (meter.read()? - before) * part;
         self.seconds += plan.duration.as_secs_f64();
         self.latencies.add(&latencies);
-        meter.wait_until_still()?;
+        meter.wait_until_idle()?;
         Ok(())
     }
 

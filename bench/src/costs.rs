@@ -1,14 +1,16 @@
-//! Counts what one commit costs the raft threads. Counts are steadier than any latency.
+//! The `costs` benchmark, which counts the work of the raft threads per commit. Counts vary less
+//! between runs than latencies do.
 //!
-//! Calls, switches and CPU time come from an ordinary run. Instructions and allocations come from a
-//! second run under callgrind, because virtual machines often have no hardware counters.
+//! System calls, context switches and CPU time come from an ordinary run. Instructions and
+//! allocations come from a second run under callgrind, because virtual machines often have no
+//! hardware counters.
 
 mod driver;
 
 use crate::commit::{Plan, load};
 use crate::meter::number_after;
-use crate::quorum::{Home, Quorum, Setup};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup};
 use driver::Load;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};
@@ -20,7 +22,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{self, Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Runs nodes under callgrind, with the link `program` beside it.
+/// A shell script that runs a node under callgrind. It expects a symlink named `program` in its own
+/// directory.
 const WRAPPER: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
 [ "$1" = server ] || exec ./program "$@"
@@ -28,7 +31,8 @@ exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no -
   --callgrind-out-file=%p ./program "$@"
 "#;
 
-/// Callgrind and busy machines are slow. Timers must not add work that an ordinary commit lacks.
+/// Node settings that keep the counts stable under callgrind or on a busy machine, where expiring
+/// timers would add work to each commit.
 const SLOW_SETTINGS: [&str; 6] = [
     "quorate.cores=fused",
     "log.flush.method=parallel",
@@ -58,23 +62,24 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// Figures per commit.
+/// The average cost of one commit on the leader or a follower.
 #[derive(Serialize)]
 struct Row {
     role: &'static str,
-    /// Of io_uring_enter.
+    /// The number of `io_uring_enter` calls per commit.
     calls: f64,
-    /// The system calls of all threads. Counting them needs strace.
+    /// The number of system calls per commit across all threads, or `None` if strace is
+    /// unavailable.
     all_calls: Option<f64>,
     switches: f64,
     cpu_us: f64,
-    /// In user space.
+    /// The number of user-space instructions per commit.
     instructions: Option<f64>,
     allocations: Option<f64>,
 }
@@ -109,7 +114,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             cpu_us,
             ..
         } = row;
-        told::tell(
+        output::print_line(
             arguments.json,
             format!(
                 "{role:8}: {calls:.2} calls ({all_calls} of all threads), {switches:.2} switches, \
@@ -118,10 +123,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             ),
         );
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
-/// Valgrind 3.19 stops all threads while one waits on a ring.
+/// Returns the installed valgrind's major and minor version. Old versions such as 3.19 are
+/// unusable, because they block all threads while one waits on io_uring.
 fn valgrind_version() -> Option<(u32, u32)> {
     let output = Command::new("valgrind").arg("--version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
@@ -129,7 +135,7 @@ fn valgrind_version() -> Option<(u32, u32)> {
     numbers.next().zip(numbers.next())
 }
 
-/// A warm quorum, its leader and a follower.
+/// Starts and warms up a quorum. Returns it with the IDs of the leader and one follower.
 fn start(setup: &Setup<'_>) -> Result<(Quorum, [i32; 2]), Box<dyn Error>> {
     let quorum = Quorum::start(setup)?;
     let leader = quorum.wait_until_quiet()?;
@@ -163,7 +169,8 @@ fn count(setup: &Setup<'_>, arguments: &Arguments) -> Result<Vec<Row>, Box<dyn E
     Ok(rows)
 }
 
-/// The system calls of all threads of a process, for one commit.
+/// Runs `load` under strace and returns the system calls per commit across all threads of
+/// `process`.
 fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
     let mut strace = Command::new("strace");
     strace.args(["-f", "-c", "-U", "calls", "-p", &process.to_string()]);
@@ -171,7 +178,7 @@ fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
     let mut lines = BufReader::new(strace.stderr.take()?)
         .lines()
         .map_while(Result::ok);
-    // The first line says that it is attached.
+    // strace prints its first line once it has attached.
     let commits = lines.next().and_then(|_| load.run().ok());
     let _ = kill_process(Pid::from_child(&strace), Signal::INT);
     let total = lines.find(|line| line.ends_with("total"));
@@ -179,7 +186,8 @@ fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
     Some(number_after(total?.trim(), "").ok()? / commits?)
 }
 
-/// Calls, switches and microseconds of the raft thread so far.
+/// Returns the cumulative `io_uring_enter` calls, context switches and CPU microseconds of a node's
+/// raft thread.
 fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
     let calls = number_after(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
     let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
@@ -258,7 +266,7 @@ fn profile(
     Ok(())
 }
 
-/// The calls of the allocator in a profile of callgrind.
+/// Returns the number of allocator calls in a callgrind profile.
 fn allocations(profile: &str) -> f64 {
     let pairs = profile.lines().zip(profile.lines().skip(1));
     let calls = pairs.filter(|(callee, _)| {

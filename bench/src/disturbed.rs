@@ -1,17 +1,17 @@
-//! What a commit feels of that which a quorum does besides: the roll of a segment, a consumer that
-//! reads everything, a follower that was away and catches up.
+//! The `disturbed` benchmark, which measures how background work affects commit latency. Examples
+//! are a segment roll, a consumer reading old records, and a follower catching up.
 //!
-//! One client commits all the time. Blocks with and without the disturbance take turns, and the
-//! ratio of their 99th percentiles is what counts. Rolls come by themselves; there, commits beside
-//! them are compared with the others of the same block.
+//! One client commits continuously. Runs with and without the disturbance alternate, and the main
+//! result is the ratio of their 99th percentiles. Segment rolls happen on their own, so commits
+//! just after a roll are compared with later commits of the same run.
 
 pub(crate) mod reader;
 
 use crate::commit::load::{self, Commit};
 use crate::commit::{Plan, leader::Leader};
 use crate::latency::{Latencies, median};
-use crate::quorum::{Home, Quorum, Setup, TOPIC};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup, TOPIC};
 use clap::ValueEnum;
 use reader::Reader;
 use rustix::process::Signal;
@@ -20,36 +20,37 @@ use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Bytes that are in the log for the reader.
+/// The number of bytes appended in advance for the background consumer to read.
 const FILL_BYTES: u64 = 256_000_000;
 
-/// Bytes that the follower misses.
+/// The number of bytes appended while the follower is stopped.
 const MISSED_BYTES: u64 = 512_000_000;
 
-/// Bytes that a new voter fetches, and the time that it may take for them.
+/// The size of the log that a joining voter has to fetch.
 const JOINED_BYTES: u64 = 1_000_000_000;
 const JOINS_WITHIN: Duration = Duration::from_secs(120);
 
-/// Keys of a compacted log, with records of 1 KB.
+/// The number of keys in the compacted log. Each has a 1 KB value.
 const STATE_KEYS: u64 = 200_000;
 
-/// Of them are written at once until a snapshot is due.
+/// The number of keys to overwrite between two checks of whether a snapshot has started.
 const STEP_KEYS: u64 = 4_000;
 
-/// Records of 1 KB in a batch: as producers under load make them, and as large ones are.
+/// The number of 1 KB records in a typical batch from a busy producer.
 const USUAL_BATCH: usize = 16;
 const LARGE_BATCH: usize = 128;
 
-/// The smallest segments there are, and records that fill one in a second or two.
+/// The setting for the minimum segment size, so that the load fills a segment in one or two
+/// seconds.
 const ROLL_SETTING: &str = "metadata.log.segment.bytes=8388608";
 const ROLL_RECORD_BYTES: usize = 4096;
 
-/// So long after its first commit a segment counts as just begun; commits from [`QUIET_AFTER`] on
-/// are the quiet ones.
+/// The period after a segment roll in which commits count as disturbed. Commits later than
+/// [`QUIET_AFTER`] form the baseline.
 const ROLL: Duration = Duration::from_millis(100);
 const QUIET_AFTER: Duration = Duration::from_millis(400);
 
-/// Between two looks at how far the follower is.
+/// The interval between checks of the follower's progress.
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(clap::Args)]
@@ -67,7 +68,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 50, value_name = "MB_PER_S")]
     reader_rate: u64,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -92,25 +93,25 @@ enum Disturbance {
     Nothing,
 }
 
-/// What one disturbance came to. Times in microseconds.
+/// The commit latencies measured with and without one disturbance.
 #[derive(Debug, Serialize)]
 struct Figures {
     by: Disturbance,
-    /// Blocks with it, or rolls.
+    /// The number of disturbed runs, or of segment rolls, that were measured.
     times: usize,
     quiet_p50_us: f64,
     quiet_p99_us: f64,
     p50_us: f64,
     p99_us: f64,
     max_us: f64,
-    /// Median over the rounds of the 99th percentile with it to that without it.
+    /// The disturbed p99 latency divided by the undisturbed p99, as the median of all rounds.
     p99_ratio: f64,
-    /// What a reader read, in the median.
+    /// The median throughput of the background consumer, if there was one.
     #[serde(skip_serializing_if = "Option::is_none")]
     reader_mb_per_s: Option<f64>,
 }
 
-/// Latencies without the disturbance and with it, by round.
+/// The latencies of each round, as `[undisturbed, disturbed]`.
 #[derive(Default)]
 struct Rounds(Vec<[Latencies; 2]>);
 
@@ -130,10 +131,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             Disturbance::Snapshot => snapshots(arguments)?,
             Disturbance::Load => load_snapshot(arguments)?,
         };
-        told::tell(arguments.json, figures.text());
+        output::print_line(arguments.json, figures.text());
         all.push(figures);
     }
-    told::finish(arguments.json, &all)
+    output::finish(arguments.json, &all)
 }
 
 fn plan(seconds: f64, record_size: usize) -> Plan {
@@ -221,7 +222,7 @@ fn catch_up(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
         quorum.signal(follower, Signal::TERM)?;
         reader::fill(&quorum.servers(), TOPIC, MISSED_BYTES, LARGE_BATCH)?;
         quorum.repair(follower)?;
-        let commits = commits_until_whole(&quorum, &leader, follower, &plan)?;
+        let commits = commits_until_caught_up(&quorum, &leader, follower, &plan)?;
         let mut disturbed = Latencies::new();
         commits
             .iter()
@@ -231,12 +232,13 @@ fn catch_up(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     Ok(rounds.figures(Disturbance::CatchUp, arguments.rounds))
 }
 
-/// A quiet block comes first in each round. Every round has a quorum of its own.
+/// Measures commit latency before and while a new voter fetches the log. Each round uses a fresh
+/// quorum.
 fn join(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     let mut rounds = Rounds::default();
     for _ in 0..arguments.rounds {
         let mut quorum = Quorum::start(&Setup {
-            has_newcomer: true,
+            has_spare_node: true,
             ..arguments.home.setup()
         })?;
         quorum.wait_until_quiet()?;
@@ -245,17 +247,18 @@ fn join(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
         quorum.wait_until_quiet()?;
         let leader = quorum.leader()?;
         let quiet = load::run(&leader, &plan(arguments.seconds, 256))?;
-        quorum.start_newcomer()?;
+        quorum.start_spare_node()?;
         let disturbed = load_until_added(&quorum, &leader, &plan(0.5, 256))?;
         rounds.0.push([quiet, disturbed]);
     }
     Ok(rounds.figures(Disturbance::Join, arguments.rounds))
 }
 
-/// A quorum whose compacted log has a state of [`STATE_KEYS`] records, and a snapshot of it.
+/// Starts a quorum with a compacted log of [`STATE_KEYS`] keys, and waits for its snapshots to
+/// finish.
 fn start_compacted(arguments: &Arguments) -> Result<Quorum, Box<dyn Error>> {
     let quorum = Quorum::start(&Setup {
-        has_newcomer: true,
+        has_spare_node: true,
         ..arguments.home.setup()
     })?;
     quorum.wait_until_quiet()?;
@@ -272,9 +275,9 @@ fn makes_snapshot(quorum: &Quorum, id: i32) -> Result<bool, Box<dyn Error>> {
         .contains("\nquorate_snapshot_making_percent "))
 }
 
-/// Until no voter makes one any more.
+/// Blocks until no voter is creating a snapshot.
 fn wait_for_snapshots(quorum: &Quorum) -> Result<(), Box<dyn Error>> {
-    // They look four times a second whether one is due.
+    // Sleep first, because voters check only four times a second whether a snapshot is due.
     loop {
         thread::sleep(Duration::from_millis(500));
         let making = (1..=3).map(|id| makes_snapshot(quorum, id));
@@ -296,7 +299,7 @@ fn snapshots(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     for _ in 0..arguments.rounds {
         let leader = quorum.leader()?;
         let quiet = load::run(&leader, &plan)?;
-        // When half of the state is new, a snapshot is due. It takes longer than the commits.
+        // Overwriting half of the keys triggers a snapshot, which must outlast the measurement.
         let leading = quorum.wait_until_quiet()?;
         let mut first = 0;
         while !makes_snapshot(&quorum, leading)? {
@@ -328,7 +331,7 @@ fn load_snapshot(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
                 ..plan(arguments.seconds, 256)
             },
         )?;
-        quorum.start_newcomer()?;
+        quorum.start_spare_node()?;
         let disturbed = load_until_added(
             &quorum,
             &leader,
@@ -342,7 +345,7 @@ fn load_snapshot(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     Ok(rounds.figures(Disturbance::Load, arguments.rounds))
 }
 
-/// Commits until the newcomer is a voter.
+/// Adds the spare node as a voter, and returns the latencies of the commits made in the meantime.
 fn load_until_added(
     quorum: &Quorum,
     leader: &Leader,
@@ -350,7 +353,11 @@ fn load_until_added(
 ) -> Result<Latencies, Box<dyn Error>> {
     let (mut disturbed, end) = (Latencies::new(), Instant::now() + JOINS_WITHIN);
     thread::scope(|scope| -> Result<(), Box<dyn Error>> {
-        let added = scope.spawn(|| quorum.add_newcomer(end).map_err(|error| error.to_string()));
+        let added = scope.spawn(|| {
+            quorum
+                .add_spare_node(end)
+                .map_err(|error| error.to_string())
+        });
         while !added.is_finished() {
             disturbed.add(&load::run(leader, plan)?);
         }
@@ -359,8 +366,8 @@ fn load_until_added(
     Ok(disturbed)
 }
 
-/// Commits begun before the follower had caught up.
-fn commits_until_whole(
+/// Runs `plan` and returns the commits that started before `follower` caught up.
+fn commits_until_caught_up(
     quorum: &Quorum,
     leader: &Leader,
     follower: i32,
@@ -385,7 +392,8 @@ fn commits_until_whole(
 }
 
 impl Rounds {
-    /// One block in which some commits were disturbed, some not, and others neither.
+    /// Adds a round by splitting `commits` into disturbed and undisturbed ones. Commits for which
+    /// `is_disturbed` returns `None` are ignored.
     fn add_parted(&mut self, commits: &[Commit], is_disturbed: impl Fn(&Commit) -> Option<bool>) {
         let mut round = [Latencies::new(), Latencies::new()];
         for commit in commits {
@@ -423,7 +431,7 @@ impl Rounds {
     }
 }
 
-/// Rounded to a hundredth; of nothing it is not a number.
+/// Returns the median rounded to two decimals, or NaN if `values` is empty.
 fn rounded_median(values: Vec<f64>) -> f64 {
     median(values).map_or(f64::NAN, |middle| (middle * 100.0).round() / 100.0)
 }

@@ -1,16 +1,18 @@
-//! What the load generator gets from a server that only answers: the same connections, requests and
-//! codecs as `commit`, without consensus and without a disk.
+//! The `echo` benchmark, which runs the load generator against a server without consensus or a
+//! disk. It uses the same connections, requests and codecs as `commit`.
 //!
-//! `server` is that server, a process of its own with one thread on one ring, as a fused voter is.
+//! The server is a separate process with one thread and one ring, like a voter with
+//! `quorate.cores=fused`.
 
 mod server;
 
 use crate::commit::session::Topic;
 use crate::commit::{self, Plan, leader::Leader};
+use quorate_testbed::Process;
 use quorate_wire::Uuid;
 use std::error::Error;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 pub(crate) use server::serve;
@@ -31,9 +33,9 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// The server's process. Ends with its value.
+/// The echo server's process, which is killed on drop.
 pub(crate) struct Echo {
-    child: Child,
+    child: Process,
     address: String,
 }
 
@@ -41,7 +43,7 @@ impl Echo {
     pub(crate) fn start() -> Result<Echo, Box<dyn Error>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("echo-server").stdin(Stdio::null());
-        let mut child = command.stdout(Stdio::piped()).spawn()?;
+        let mut child = Process::spawn(command.stdout(Stdio::piped()))?;
         let stdout = child.stdout.take().expect("piped above");
         let mut address = String::new();
         BufReader::new(stdout).read_line(&mut address)?;
@@ -57,7 +59,7 @@ impl Echo {
         self.child.id()
     }
 
-    /// It responds for any topic.
+    /// Returns the echo server as a target for the load generator. The server accepts any topic.
     pub(crate) fn leader(&self) -> Leader {
         let topic = Topic {
             name: "echo".to_owned(),
@@ -72,15 +74,7 @@ impl Echo {
     }
 }
 
-impl Drop for Echo {
-    fn drop(&mut self) {
-        // It may have failed already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Measures each number of clients and prints the figures.
+/// Runs the benchmark for each number of clients and prints the results.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let echo = Echo::start()?;
     let plans = arguments.clients.iter().map(|&clients| Plan {

@@ -1,10 +1,10 @@
-//! How long clients are without a leader when theirs fails: from the fault to the first commit that
-//! another voter led.
+//! The `failover` benchmark, which measures the time from a leader's failure to the first commit
+//! under a new leader.
 //!
-//! Three voters with default timeouts, and a client at each of them that commits record after
-//! record, or is refused as long as its voter does not lead. Election, LeaderChange record, the
-//! client's own record and its response are all in the time. Each round has a new quorum, because
-//! voters wait longer for a leader after several were silent.
+//! Three voters run with default timeouts. Each has a client that produces continuously and is
+//! rejected unless its voter is the leader. The measured time includes the election, the
+//! LeaderChange record, and the client's own commit. Each round uses a fresh quorum, because voters
+//! lengthen their timeout after several leaders have gone silent.
 
 pub(crate) mod writers;
 
@@ -12,8 +12,8 @@ use crate::commit::load::batch;
 use crate::compare::peers;
 use crate::key_calls::connect;
 use crate::latency::Latencies;
-use crate::quorum::{Home, Quorum, Setup};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::Serialize;
@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     client_set: Vec<String>,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Keep the data and logs of the voters
     #[arg(long)]
     keep: bool,
@@ -77,10 +77,10 @@ enum Caller {
     Librdkafka,
 }
 
-/// Commits one record.
+/// A function that commits one record and blocks until it is acknowledged.
 pub(crate) type Commit = Box<dyn FnMut() -> Result<(), Box<dyn Error>>>;
 
-/// What one fault came to.
+/// The failover times measured for one kind of fault.
 #[derive(Debug, Serialize)]
 struct Figures {
     fault: Fault,
@@ -98,16 +98,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let mut all = Vec::new();
     for &fault in &arguments.fault {
         let figures = Figures::of(fault, &measure(arguments, fault)?);
-        told::tell(arguments.json, figures.text());
+        output::print_line(arguments.json, figures.text());
         all.push(figures);
     }
-    told::finish(arguments.json, &all)
+    output::finish(arguments.json, &all)
 }
 
 fn measure(arguments: &Arguments, fault: Fault) -> Result<Latencies, Box<dyn Error>> {
     let mut latencies = Latencies::new();
     for round in 1..=arguments.rounds {
-        // A relay would accept connections for a dead voter.
+        // Use relays only for partitions, because a relay would accept connections for a dead
+        // voter.
         let mut quorum = Quorum::start(&Setup {
             is_relayed: fault == Fault::Partition,
             is_kept: arguments.keep,
@@ -140,7 +141,7 @@ fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Result<Instant, Box<
         Fault::Term => quorum.signal(leader, Signal::TERM)?,
         Fault::Stop => quorum.signal(leader, Signal::STOP)?,
         Fault::Partition => quorum.cut_off(leader),
-        Fault::Transfer => quorum.order_transfer(leader)?,
+        Fault::Transfer => quorum.start_transfer(leader)?,
     }
     Ok(start)
 }
@@ -172,7 +173,7 @@ fn by_client(
     }
     (0..100).try_for_each(|_| commit())?;
     let start = cause(quorum, leader, fault)?;
-    // The old leader must not take the record.
+    // Let the fault take effect, so that the old leader cannot commit the record.
     std::thread::sleep(Duration::from_millis(5));
     commit()?;
     Ok(start.elapsed())

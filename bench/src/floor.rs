@@ -1,9 +1,14 @@
-//! The floor: a commit with no protocol, as fast as this machine makes it.
+//! The `floor` benchmark, which measures the lowest latency at which this machine can replicate and
+//! flush a record, without any consensus protocol.
 //!
-//! This file tries the ways and reports; `way` lists them, `client` measures one, `member_ring` and
-//! `member_blocking` are the leader and the followers, `quorum` counts flushes, `disk` prepares the
-//! file they write, `bound` says what is too slow to be a floor. A frame is [`FRAME_BYTES`] long
-//! and carries a rising number; a response is that number.
+//! A client sends a frame of [`FRAME_BYTES`] with an increasing sequence number. The leader
+//! forwards it to two followers, all three write and flush it, and the leader responds with the
+//! number once a majority has flushed. The benchmark tries several I/O and CPU configurations and
+//! reports the best.
+//!
+//! `way` lists the configurations and `client` measures one. `member_ring` and `member_blocking`
+//! implement the members, `quorum` counts their flushes, and `disk` prepares their files. `bound`
+//! checks that the result is plausible.
 
 mod bound;
 mod client;
@@ -15,20 +20,21 @@ mod way;
 
 use crate::latency::Latencies;
 use crate::site::Site;
+use quorate_testbed::Process;
 use serde::Serialize;
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use way::{Engine, Way};
 
-/// Length of what the client sends and the leader forwards, in bytes.
+/// The size of a frame that the client sends and the leader forwards.
 const FRAME_BYTES: usize = 256;
 
-/// Length of a response, in bytes: the frame's number.
-const ANSWER_BYTES: usize = 8;
+/// The size of a response, which holds only the frame's sequence number.
+const RESPONSE_BYTES: usize = 8;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -61,7 +67,7 @@ pub(crate) struct MemberArguments {
     follower: Vec<SocketAddr>,
 }
 
-/// What one way came to. Times in microseconds.
+/// The commit latencies measured with one configuration.
 #[derive(Clone, Debug, Serialize)]
 struct Figures {
     method: String,
@@ -71,17 +77,17 @@ struct Figures {
     p999_us: f64,
 }
 
-/// The best way's figures, with all that were tried.
+/// The JSON report, with the results of the fastest configuration and of all those tried.
 #[derive(Serialize)]
 struct Report<'a> {
     #[serde(flatten)]
     best: &'a Figures,
-    /// A median above this is no floor.
+    /// The highest median latency that is plausible as this machine's baseline.
     bound_us: f64,
     tried: &'a [Figures],
 }
 
-/// Tries all ways and prints the best.
+/// Measures every selected configuration and prints the fastest.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let cpus = std::thread::available_parallelism()?.get();
     let mut tried = Vec::new();
@@ -128,7 +134,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// One of the three members, until its upstream closes the connection.
+/// Runs this process as the leader or a follower, until the upstream connection closes.
 pub(crate) fn run_member(arguments: &MemberArguments) -> Result<(), Box<dyn Error>> {
     if let Some(cpu) = arguments.cpu {
         quorate_ring::pin_to_cpu(cpu)?;
@@ -147,7 +153,8 @@ pub(crate) fn run_member(arguments: &MemberArguments) -> Result<(), Box<dyn Erro
     })
 }
 
-/// Whether the other side just went away, as it does when a way has been measured.
+/// Returns whether `error` means that the peer disconnected, which is normal at the end of a
+/// measurement.
 fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
     let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
     matches!(
@@ -156,7 +163,8 @@ fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
     )
 }
 
-/// With plain system calls and no pinning. On a slow disk, the way hardly matters.
+/// Measures the baseline commit latency with blocking system calls and no CPU pinning. On a slow
+/// disk, the configuration hardly matters.
 pub(crate) fn measure_at(
     dir: &Path,
     site: &Site,
@@ -169,8 +177,8 @@ fn measure(way: &Way, dir: &Path, site: &Site, seconds: f64) -> Result<Latencies
     let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
     let (first, second) = (follower(1)?, follower(2)?);
     let addresses = [
-        site.distant(first.address.port())?,
-        site.distant(second.address.port())?,
+        site.peer_address(first.address.port())?,
+        site.peer_address(second.address.port())?,
     ];
     let leader = Member::start(way, way.placement.leader, site.dir(0, dir), &addresses)?;
     client::measure(leader.address, way, Duration::from_secs_f64(seconds))
@@ -186,9 +194,9 @@ fn figures(way: &Way, latencies: &Latencies) -> Figures {
     }
 }
 
-/// A member's process. Ends with its value at the latest.
+/// A leader or follower process, which is killed on drop.
 struct Member {
-    child: Child,
+    _process: Process,
     address: SocketAddr,
 }
 
@@ -209,27 +217,19 @@ impl Member {
                 .iter()
                 .map(|address| format!("--follower={address}")),
         );
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()?;
+        let mut child = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
         let mut line = String::new();
         let stdout = child.stdout.take().expect("piped above");
         BufReader::new(stdout).read_line(&mut line)?;
         match line.trim().parse() {
-            Ok(address) => Ok(Member { child, address }),
+            Ok(address) => Ok(Member {
+                _process: child,
+                address,
+            }),
             Err(_) => {
                 let status = child.wait()?;
                 Err(format!("a member of the floor did not start ({status})").into())
             }
         }
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        // It may have ended by itself when its upstream did.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -1,11 +1,12 @@
-//! Memory, start, get and list of one voter, by the number of its keys.
+//! The `key-index` benchmark, which measures how one voter's memory use and its startup, get and
+//! list times grow with the number of keys.
 
 use crate::key_calls::{Outcome, all, block_on, connect};
 use crate::latency::{Latencies, median};
 use crate::meter::number_after;
-use crate::quorum::{Home, Quorum, Setup};
-use crate::reading::forget_pages;
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup};
+use crate::reading::evict_from_cache;
 use quorate_client::{Condition, Write};
 use serde::Serialize;
 use std::net::TcpStream;
@@ -15,13 +16,13 @@ use std::{fs, io, thread};
 
 const VOTER: i32 = 1;
 
-/// Keys in a batch that fills the log.
+/// The number of keys per batch when filling the log.
 const BATCH: usize = 1000;
 const BATCHES_IN_FLIGHT: usize = 16;
 
 const GETS: usize = 200;
 
-/// The first [`LISTED`] keys have this prefix.
+/// The prefix shared by exactly the first [`LISTED`] keys.
 const PREFIX: &str = "key-0000000000";
 const LISTED: usize = 100;
 
@@ -36,7 +37,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -46,12 +47,12 @@ pub(crate) struct Arguments {
 struct Row {
     keys: usize,
     index_bytes_per_key: f64,
-    /// Resident memory after the load, and after a start.
+    /// The voter's resident memory after the keys were written.
     loaded_mib: f64,
     started_mib: f64,
     start_s: f64,
     get_p50_us: f64,
-    /// This shows that the values came from the disk.
+    /// The KiB read from disk per get, which confirms that the values were not cached.
     disk_kib_per_get: f64,
     list_s: f64,
 }
@@ -77,10 +78,10 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
              list {:.2} s",
             row.index_bytes_per_key, row.loaded_mib, row.start_s, row.get_p50_us, row.list_s
         );
-        told::tell(arguments.json, text);
+        output::print_line(arguments.json, text);
         rows.push(row);
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 fn key(number: usize) -> String {
@@ -136,7 +137,7 @@ fn measure(quorum: &mut Quorum, keys: usize, rounds: usize) -> Outcome<Row> {
     })
 }
 
-/// In seconds.
+/// Calls `once` for each round and returns the median duration in seconds.
 fn median_of(
     rounds: usize,
     name: &str,
@@ -157,24 +158,25 @@ fn of_process(quorum: &Quorum, file: &str, name: &str) -> Outcome<f64> {
 }
 
 /// Removes the segments from the page cache.
-fn forget_log(quorum: &Quorum) -> io::Result<()> {
+fn evict_log(quorum: &Quorum) -> io::Result<()> {
     let (directory, firsts) = (quorum.log_dir(VOTER), quorum.segments(VOTER)?);
     let paths = firsts
         .iter()
         .map(|first| directory.join(format!("{first:020}.log")));
-    forget_pages(&paths.collect::<Vec<_>>())
+    evict_from_cache(&paths.collect::<Vec<_>>())
 }
 
-/// Kills the voter. Returns the time from its start to the commit of a conditional put.
+/// Kills and restarts the voter, and returns the time from the restart until a conditional put
+/// commits.
 fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
     let found = block_on(async { Ok(connect(quorum).await?.get(key(number)).await?) })?;
     let offset = found.entry.ok_or("the last key is absent")?.offset;
     let write = put(number).only_if(Condition::Offset(offset));
     quorum.kill(VOTER)?;
-    forget_log(quorum)?;
+    evict_log(quorum)?;
     let start = Instant::now();
     quorum.run(VOTER)?;
-    // The client would make ever longer pauses.
+    // Poll the port directly, because the client's backoff would inflate the result.
     while TcpStream::connect(&quorum.servers()[0]).is_err() && start.elapsed() < START_TIMEOUT {
         thread::sleep(Duration::from_millis(2));
     }
@@ -184,12 +186,12 @@ fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
     })
 }
 
-/// The p50 of gets from the older half of the keys, in microseconds.
+/// Returns the median latency of uncached gets from the older half of the keys, in microseconds.
 async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
     let (client, mut latencies) = (connect(quorum).await?, Latencies::new());
     // A large prime scatters the keys over the batches, and within them.
     for number in (1..=GETS).map(|get| get * 15_485_863 % (keys / 2)) {
-        forget_log(quorum)?;
+        evict_log(quorum)?;
         let start = Instant::now();
         let found = client.get(key(number)).await?;
         latencies.record(start.elapsed());
@@ -205,7 +207,7 @@ async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
 
 async fn list(quorum: &Quorum) -> Outcome<Duration> {
     let client = connect(quorum).await?;
-    forget_log(quorum)?;
+    evict_log(quorum)?;
     let start = Instant::now();
     match client.list(PREFIX).await?.entries.len() {
         LISTED => Ok(start.elapsed()),

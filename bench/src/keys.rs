@@ -1,12 +1,13 @@
-//! Conditional puts and reads by key beside those of etcd and NATS, block by block in turn.
+//! The `keys` benchmark, which compares conditional puts and gets with those of etcd and NATS in
+//! alternating runs.
 
 use crate::commit::Plan;
 use crate::compare::peers;
 use crate::key_calls::{self, Call, Outcome, System, block_on, connect};
 use crate::latency::median;
 use crate::meter::Meter;
-use crate::quorum::{Home, Quorum, Setup};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup};
 use rustix::fs::syncfs;
 use serde::Serialize;
 use std::fs::File;
@@ -30,26 +31,26 @@ pub(crate) struct Arguments {
     /// Duration of one block
     #[arg(long, default_value_t = 0.6)]
     seconds: f64,
-    /// Number of blocks of each figure. With 7, each call is the first of one round
+    /// Number of blocks of each figure. With 8, each call is the first of one round
     #[arg(long, default_value_t = 7)]
     rounds: usize,
     /// Directory in which `bench/peers/get` stored the other systems
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// The figures of one call, round by round.
+/// The per-round results of one operation on one system.
 #[derive(Default, Serialize)]
 struct Row {
     name: &'static str,
-    /// With one client.
+    /// The median latency with one client, for each round.
     p50_us: Vec<f64>,
-    /// With [`IN_FLIGHT`] clients.
+    /// The throughput with [`IN_FLIGHT`] clients, for each round.
     calls_per_s: Vec<f64>,
 }
 
@@ -98,7 +99,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
             // Late writes of this system must not disturb the next one.
             syncfs(File::open(setup.parent)?)?;
-            Meter::new(system.processes.clone(), setup.parent)?.wait_until_still()?;
+            Meter::new(system.processes.clone(), setup.parent)?.wait_until_idle()?;
             eprintln!("round {round} of {rounds}: {}", text(name, p50, rate));
             rows[index].p50_us.push(p50);
             rows[index].calls_per_s.push(rate);
@@ -107,9 +108,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     for row in &rows {
         let [p50, rate] =
             [&row.p50_us, &row.calls_per_s].map(|all| median(all.clone()).unwrap_or_default());
-        told::tell(json, text(row.name, p50, rate));
+        output::print_line(json, text(row.name, p50, rate));
     }
-    told::finish(json, &rows)
+    output::finish(json, &rows)
 }
 
 fn text(name: &str, p50: f64, rate: f64) -> String {

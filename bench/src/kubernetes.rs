@@ -1,8 +1,15 @@
-//! The load of a Kubernetes cluster, on any server of etcd's API.
+//! The `kubernetes` benchmark, which sends the load of a modelled Kubernetes cluster to any
+//! etcd-compatible server.
 //!
-//! `model` has the rates and `objects` the keys. `traffic` and `watches` are the API servers, which
-//! call through `link`. `scenario` leads a run through its phases, with `members` and `bulk`.
-//! `check` compares the events with the writes, and `record` turns a run into `figures`.
+//! A run first stores the cluster's live objects. It then sends requests at fixed rates through
+//! several phases: compactions, a full list, a backup, and the loss and replacement of the leader.
+//! At the end, every acknowledged write must have reached the watches of its kind exactly once and
+//! in order.
+//!
+//! - `model` defines the request rates, and `objects` the keys.
+//! - `traffic` and `watches` simulate the API servers, which connect through `link`.
+//! - `scenario` runs the phases, using `members` and `bulk`.
+//! - `check` matches watch events with writes, and `record` reduces the raw timings to `figures`.
 #![cfg_attr(not(feature = "peers"), allow(dead_code))]
 
 pub(crate) mod arguments;
@@ -29,11 +36,11 @@ mod watches;
 use crate::key_calls::Outcome;
 use arguments::Arguments;
 
-/// Prints the figures also after a failure, as far as the run came.
+/// Runs the benchmark and prints its results, including the partial results of a failed run.
 #[cfg(feature = "peers")]
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let rows = scenario::measure(arguments)?;
-    crate::told::finish(arguments.json, &rows)?;
+    crate::output::finish(arguments.json, &rows)?;
     match rows.into_iter().find_map(|row| row.failure) {
         Some(failure) => Err(failure.into()),
         None => Ok(()),

@@ -1,22 +1,25 @@
-//! The embedded engine beside dragonboat and openraft, block by block in turn.
+//! The `libraries` benchmark, which compares the embedded engine with dragonboat and openraft in
+//! alternating runs.
 
 pub(crate) mod node;
 
 use crate::commit::{Plan, load};
 use crate::key_calls::Outcome;
 use crate::meter::{Meter, resident_mib};
-use crate::processes::{Processes, brought};
-use crate::quorum::{Home, Quorum, Setup};
+use crate::processes::{Processes, peer_file, poll_with_pause};
+use crate::quorum::{Quorum, QuorumArguments, Setup};
 use crate::rounds::Rounds;
 use node::Block;
-use quorate_testbed::PortBlock;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// The control is a second quorum of embedded nodes.
+/// The names of the compared systems. `socket` is standalone Quorate, and `control` is a second
+/// embedded quorum that shows the noise.
 pub(crate) const SYSTEMS: [&str; 5] = ["Quorate", "openraft", "dragonboat", "socket", "control"];
 const BYTES: usize = 128;
+const TIMEOUT: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_millis(10);
 const P50: &str = "one proposal: p50 us";
 const P99: &str = "one proposal: p99 us";
 
@@ -32,18 +35,17 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// Three nodes of one library. The leader's process makes the calls.
+/// A three-node cluster built on one Raft library. The leader's process generates the load.
 struct Library {
     name: &'static str,
     nodes: Processes,
     acknowledged: u64,
-    _ports: PortBlock,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -52,7 +54,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let peer = |name| {
         Library::start(
             name,
-            &brought(&arguments.peers_dir, &format!("{name}-node"))?,
+            &peer_file(&arguments.peers_dir, &format!("{name}-node"))?,
             None,
             setup.parent,
         )
@@ -96,36 +98,40 @@ impl Library {
         word: Option<&str>,
         parent: &Path,
     ) -> Outcome<Self> {
-        let (ports, mut nodes) = (PortBlock::acquire()?, Processes::new(parent, name)?);
+        let mut nodes = Processes::new(parent)?;
         let addresses = [0, 1, 2]
-            .map(|id| format!("127.0.0.1:{}", ports.base() + id))
+            .map(|id| format!("127.0.0.1:{}", nodes.cluster.base_port() + id))
             .join(",");
         for id in ["1", "2", "3"] {
             let mut command = Command::new(program);
             command
                 .args(word)
                 .arg(id)
-                .arg(nodes.directory.join(id))
+                .arg(nodes.directory().join(id))
                 .arg(&addresses);
-            nodes.start_piped(id, command)?;
+            nodes.start_piped(command)?;
         }
         Ok(Self {
             name,
             nodes,
             acknowledged: 0,
-            _ports: ports,
         })
     }
 
-    /// Waits until one of `nodes` gives this response, and returns that node.
+    /// Sends `line` to `nodes` repeatedly until one replies with `response`, and returns that node.
     fn wait_for(&mut self, nodes: &[usize], line: &str, response: &str) -> Outcome<usize> {
-        for &node in nodes.iter().cycle().take(3000) {
-            if self.nodes.ask(node, line)? == response {
-                return Ok(node);
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        Err(format!("`{line}` does not reach {response} within 30 s").into())
+        let mut nodes = nodes.iter().copied().cycle();
+        let found = poll_with_pause(TIMEOUT, PAUSE, || {
+            let node = nodes.next()?;
+            let reply = self.nodes.ask(node, line);
+            reply
+                .map(|reply| (reply == response).then_some(node))
+                .transpose()
+        });
+        found.unwrap_or_else(|| {
+            let what = format!("`{line}` does not reach {response} within {TIMEOUT:?}");
+            self.nodes.cluster.fail(&what)
+        })
     }
 
     fn block(&mut self, line: &str) -> Outcome<Block> {
@@ -146,7 +152,7 @@ impl Library {
     fn measure(&mut self, ms: u32, rounds: &mut Rounds) -> Outcome<()> {
         let (name, meter) = (
             self.name,
-            Meter::new(self.nodes.ids(), &self.nodes.directory)?,
+            Meter::new(self.nodes.ids(), self.nodes.directory())?,
         );
         self.block(&format!("propose 1 {} {BYTES}", ms / 4))?;
         let mut metered = |line: String| -> Outcome<(Block, f64)> {
@@ -177,7 +183,7 @@ impl Library {
             rounds.add(name, figure, value);
         }
         // Late writes of this system must not disturb the next one.
-        rustix::fs::syncfs(std::fs::File::open(&self.nodes.directory)?)?;
-        meter.wait_until_still()
+        rustix::fs::syncfs(std::fs::File::open(self.nodes.directory())?)?;
+        meter.wait_until_idle()
     }
 }

@@ -1,7 +1,17 @@
-//! `quorate-bench`: what the machine can do at best, and what Quorate does on it.
+//! `quorate-bench` measures Quorate, comparable systems, and the limits of the machine.
 //!
-//! Figures go to standard output (one JSON value with `--json`); how they came about goes to
-//! standard error. Nothing here is part of a node.
+//! Each subcommand has a module. Results go to standard output (one JSON value with `--json`), and
+//! progress goes to standard error. `report` runs the other subcommands and writes the pages in
+//! `perf-reports`. No code of this crate runs in a node.
+//!
+//! The modules share these terms:
+//!
+//! - A *floor* is a hardware baseline: the same disk and network work without a protocol.
+//! - A *block* is one short run. Compared systems alternate block by block, so that drift in the
+//!   machine's speed affects all of them. A *round* has one block per system.
+//! - A *control* compares a system with itself, to show the noise.
+//! - A *closed loop* keeps a fixed number of requests in flight. An *open loop* starts requests at
+//!   a fixed rate.
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods)] // a bench reads clocks
 
@@ -10,9 +20,9 @@ mod commit;
 mod compare;
 mod consumer;
 mod costs;
+mod deployment;
 mod disturbed;
 mod echo;
-mod entrant;
 mod etcd_api;
 mod failover;
 mod floor;
@@ -25,6 +35,7 @@ mod libraries;
 mod log;
 mod meter;
 mod open;
+mod output;
 mod processes;
 mod quorum;
 mod reading;
@@ -38,7 +49,6 @@ mod snapshot;
 mod stages;
 mod start;
 mod timeline;
-mod told;
 mod volumes;
 mod writes;
 
@@ -173,7 +183,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
             | Command::LibraryNode(_)
             | Command::Report(_)
     ) {
-        told::show_progress();
+        output::show_progress();
     }
     match command {
         Command::Commit(arguments) => commit::run(&arguments),

@@ -1,4 +1,4 @@
-//! What a run costs beside time: CPU of the servers and of the client, and what the disk is given.
+//! Measures the CPU, memory and disk usage of a run, from `/proc` and `/sys`.
 
 use quorate_engine::start::flush_probe::device_of;
 use serde::Serialize;
@@ -8,28 +8,28 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
-/// Bytes of a sector in the kernel's statistics, whatever the disk's own are.
+/// The sector size in the kernel's block statistics, regardless of the device's real sector size.
 const SECTOR_BYTES: f64 = 512.0;
 
-/// Who writes nothing for so long is still.
-const STILL: Duration = Duration::from_millis(60);
+/// The time without disk writes after which the servers count as idle.
+const IDLE_PERIOD: Duration = Duration::from_millis(60);
 
-/// A log that is written to by its owner alone never gets still.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The maximum time to wait for the servers to become idle, because some never stop writing.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reads the counters of some processes and of the disk that a directory is on.
+/// A reader of the resource counters of the server processes and their disk.
 pub(crate) struct Meter {
     servers: Vec<u32>,
     disk: PathBuf,
 }
 
-/// Counters at one moment, or what they grew by.
+/// A snapshot of resource counters, or the difference between two snapshots.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Usage {
     pub(crate) servers_cpu_s: f64,
-    /// This process: the load generator.
+    /// The CPU time used by the load generator (this process), in seconds.
     pub(crate) client_cpu_s: f64,
-    /// All that was written to the disk, by whomever.
+    /// The bytes written to the disk by all processes on the machine.
     pub(crate) disk_bytes: f64,
     pub(crate) disk_flushes: f64,
 }
@@ -37,7 +37,7 @@ pub(crate) struct Usage {
 impl Meter {
     pub(crate) fn new(servers: Vec<u32>, directory: &Path) -> Result<Meter, Box<dyn Error>> {
         let device = PathBuf::from("/sys/dev/block").join(device_of(directory)?);
-        // A partition's own statistics know no flushes: those are its disk's.
+        // The kernel counts flushes only for the whole disk, not for a partition.
         let disk = match device.join("partition").exists() {
             true => device.join("../stat"),
             false => device.join("stat"),
@@ -45,14 +45,14 @@ impl Meter {
         Ok(Meter { servers, disk })
     }
 
-    /// Waits until the servers write nothing more, as they do for a while after a load: what is
-    /// left of one must not disturb whoever comes next.
-    pub(crate) fn wait_until_still(&self) -> Result<(), Box<dyn Error>> {
+    /// Waits up to a few seconds for the servers to stop writing, so that their background work
+    /// does not affect the next measurement.
+    pub(crate) fn wait_until_idle(&self) -> Result<(), Box<dyn Error>> {
         let written = || bytes_written(self.servers.iter().copied());
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         let mut before = written()?;
         loop {
-            thread::sleep(STILL);
+            thread::sleep(IDLE_PERIOD);
             let now = written()?;
             if now == before || Instant::now() > end {
                 return Ok(());
@@ -76,7 +76,7 @@ impl Meter {
     }
 }
 
-/// What processes have written to disks, together.
+/// Returns the total number of bytes that `processes` have written to storage.
 pub(crate) fn bytes_written(processes: impl Iterator<Item = u32>) -> io::Result<u64> {
     let of_one = |process| {
         let counters = fs::read_to_string(format!("/proc/{process}/io"))?;
@@ -87,23 +87,23 @@ pub(crate) fn bytes_written(processes: impl Iterator<Item = u32>) -> io::Result<
     processes.map(of_one).sum()
 }
 
-/// The number after `name` in the first line of `text` that starts with it.
+/// Finds the first line of `text` that starts with `name`, and parses the number that follows.
 pub(crate) fn number_after(text: &str, name: &str) -> io::Result<f64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name));
     let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
     number.ok_or_else(|| io::Error::other(format!("the figure {name} is missing")))
 }
 
-/// The mean resident memory of processes.
+/// Returns the mean resident memory of `processes` in MiB.
 pub(crate) fn resident_mib(processes: &[u32]) -> io::Result<f64> {
     let kib = |id| number_after(&fs::read_to_string(format!("/proc/{id}/status"))?, "VmRSS:");
     Ok(processes.iter().map(kib).sum::<io::Result<f64>>()? / 1024.0 / processes.len() as f64)
 }
 
-/// What a process has used in user and kernel mode, in all its threads.
+/// Returns the user and system CPU time of `/proc/<process>`, in seconds.
 pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // The name before it may have spaces in it.
+    // Skip the command name, which may contain spaces.
     let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields);
     let ticks = fields.split_whitespace().skip(11).take(2);
     let ticks: f64 = ticks.flat_map(str::parse::<f64>).sum();

@@ -1,12 +1,12 @@
-//! What it costs to open a log: closed cleanly, and after a crash against a bare sequential read of
-//! the same files.
+//! The `open` benchmark, which measures the time to open a log after a clean shutdown and after a
+//! crash.
 //!
-//! Each log is written by the engine itself and removed at the end. Opens, recoveries and bare
-//! reads take turns, and medians are reported. Where the caches of the file system can be dropped
-//! (as root), a clean open begins without them.
+//! The engine writes each log, which is deleted at the end. Crash recoveries alternate with plain
+//! sequential reads of the same files, and medians are reported. When run as root, the benchmark
+//! drops the file system caches before each clean open.
 
 use crate::latency::median;
-use crate::told;
+use crate::output;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::{Epoch, Offset};
@@ -21,7 +21,7 @@ use std::time::Instant;
 
 const MIB: u64 = 1024 * 1024;
 
-/// As recovery reads.
+/// The size of each baseline read, matching the reads of recovery.
 const READ_BYTES: usize = 1024 * 1024;
 
 #[derive(clap::Args)]
@@ -46,20 +46,20 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// One log, opened in both ways.
+/// The clean-open and crash-recovery results for one log size.
 #[derive(Serialize)]
 struct Row {
     log_bytes: u64,
     segments: usize,
-    /// Median and longest.
+    /// The median and maximum time to open the log after a clean shutdown.
     clean_open_ms: [f64; 2],
     /// Whether the file system's caches were dropped before each clean open.
     is_cold: bool,
-    /// Memory that an open log takes, in bytes.
+    /// The increase in resident memory caused by opening the log.
     resident_bytes: i64,
     recovery_bytes_per_second: f64,
     raw_bytes_per_second: f64,
-    /// Recovery over a bare sequential read, median of pairs.
+    /// The median ratio of recovery throughput to plain sequential read throughput.
     scan_ratio_to_raw: f64,
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         }
         rows.push(row);
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 fn print_row(row: &Row) {
@@ -163,7 +163,7 @@ fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Result<(), Box<dyn
     Ok(log.close()?)
 }
 
-/// Reads all segments as fast as one thread can, past the page cache. Gives the seconds.
+/// Reads all segments with direct I/O on one thread, and returns the elapsed seconds.
 fn read_all(dir: &Path) -> Result<f64, Box<dyn Error>> {
     let mut buf = AlignedBuf::zeroed(READ_BYTES);
     let started = Instant::now();

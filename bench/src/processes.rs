@@ -1,118 +1,104 @@
-//! Nodes of other systems: their processes and their data.
+//! Manages the child processes and data directories of the compared systems.
 
-use rustix::process::{Pid, Signal, kill_process};
+use quorate_testbed::{Cluster, poll_until};
 use std::error::Error;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
-/// Ends them, and removes what they wrote, with its value.
+/// The nodes of one system, numbered from 0 in start order. Dropping this value kills them and
+/// deletes their directory.
 pub(crate) struct Processes {
-    /// Where they keep their data, and each its output in `NAME.log`.
-    pub(crate) directory: PathBuf,
-    children: Vec<Child>,
+    pub(crate) cluster: Cluster,
     commands: Vec<Command>,
 }
 
 impl Processes {
-    /// None yet, with an empty directory below `parent`.
-    pub(crate) fn new(parent: &Path, name: &str) -> Result<Processes, Box<dyn Error>> {
-        let directory = parent.join(format!("quorate-bench-{}-{name}", std::process::id()));
-        fs::create_dir_all(&directory)
-            .map_err(|error| format!("{}: {error}", directory.display()))?;
+    /// Creates an empty cluster with a new directory under `parent`. It takes no machine lock,
+    /// because a benchmark must not queue behind tests.
+    pub(crate) fn new(parent: &Path) -> Result<Processes, Box<dyn Error>> {
+        fs::create_dir_all(parent).map_err(|error| format!("{}: {error}", parent.display()))?;
         Ok(Processes {
-            directory: directory.canonicalize()?,
-            children: Vec::new(),
+            cluster: Cluster::temporary(parent, "node-", None)?,
             commands: Vec::new(),
         })
     }
 
-    #[cfg(feature = "peers")]
-    pub(crate) fn start(&mut self, name: &str, mut command: Command) -> Result<(), Box<dyn Error>> {
-        let output = File::create(self.log(name))?;
-        command.stdin(Stdio::null()).stderr(output.try_clone()?);
-        command.stdout(output);
-        self.spawn(command)
+    /// Returns the directory that holds the data and the logs of the nodes.
+    pub(crate) fn directory(&self) -> &Path {
+        self.cluster.directory()
     }
 
+    /// Starts the next node, and sends all its output to its log.
     #[cfg(feature = "peers")]
-    pub(crate) fn signal(&self, index: usize, signal: Signal) -> rustix::io::Result<()> {
-        kill_process(Pid::from_child(&self.children[index]), signal)
+    pub(crate) fn start(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
+        let log = self.cluster.messages(self.commands.len() as i32);
+        let log = fs::File::options().create(true).append(true).open(log)?;
+        command.stdin(Stdio::null()).stdout(log);
+        self.spawn(command)
     }
 
     /// Kills a process, and starts it again.
     #[cfg(feature = "peers")]
     pub(crate) fn restart(&mut self, index: usize) -> std::io::Result<()> {
-        self.children[index].kill()?;
-        self.children[index].wait()?;
-        self.commands[index]
-            .spawn()
-            .map(|child| self.children[index] = child)
+        self.cluster.spawn(index as i32, &mut self.commands[index])
     }
 
-    /// Starts a process for [`Self::ask`].
-    pub(crate) fn start_piped(
-        &mut self,
-        name: &str,
-        mut command: Command,
-    ) -> Result<(), Box<dyn Error>> {
-        command.stderr(File::create(self.log(name))?);
+    /// Starts the next node with piped stdin and stdout, for use with [`Self::ask`].
+    pub(crate) fn start_piped(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         self.spawn(command)
     }
 
-    /// Gives a process one line, and returns its next one.
+    /// Writes `line` to a process's stdin and returns the next line from its stdout.
     pub(crate) fn ask(&mut self, index: usize, line: &str) -> Result<String, Box<dyn Error>> {
-        let Child {
-            stdin: Some(input),
-            stdout: Some(output),
-            ..
-        } = &mut self.children[index]
-        else {
-            panic!("the process has no pipes")
-        };
-        writeln!(input, "{line}")?;
-        Ok(BufReader::new(output)
-            .lines()
-            .next()
-            .ok_or("a node has ended")??)
+        let process = self.cluster.process_mut(index as i32);
+        let process = process.expect("the node was started");
+        let sent = writeln!(process.stdin.as_ref().expect("stdin is piped"), "{line}");
+        let output = BufReader::new(process.stdout.as_mut().expect("stdout is piped"));
+        match sent.ok().and_then(|()| output.lines().next()) {
+            Some(response) => Ok(response?),
+            None => self.cluster.fail("a node has ended"),
+        }
     }
 
     fn spawn(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
-        let child = command.spawn();
-        let program = command.get_program().to_string_lossy();
-        self.children
-            .push(child.map_err(|error| format!("{program}: {error}"))?);
+        self.cluster
+            .spawn(self.commands.len() as i32, &mut command)?;
         self.commands.push(command);
         Ok(())
     }
 
-    /// Where a process writes what it says.
-    pub(crate) fn log(&self, name: &str) -> PathBuf {
-        self.directory.join(format!("{name}.log"))
-    }
-
+    /// Returns the process IDs in start order, including those of nodes that have exited.
     pub(crate) fn ids(&self) -> Vec<u32> {
-        self.children.iter().map(Child::id).collect()
+        let nodes = self.cluster.running().into_iter();
+        nodes.filter_map(|id| self.cluster.process(id)).collect()
     }
 }
 
-impl Drop for Processes {
-    fn drop(&mut self) {
-        for child in &self.children {
-            // They may have ended already. All at once: none has to look for the others.
-            let _ = kill_process(Pid::from_child(child), Signal::KILL);
+/// Waits like [`poll_until`], but leaves at least `pause` between two polls. Use this if a poll
+/// causes work on a node that is being measured.
+pub(crate) fn poll_with_pause<T>(
+    limit: Duration,
+    pause: Duration,
+    mut poll: impl FnMut() -> Option<T>,
+) -> Option<T> {
+    let mut due = Instant::now();
+    poll_until(limit, || {
+        if Instant::now() < due {
+            return None;
         }
-        for child in &mut self.children {
-            let _ = child.wait();
-        }
-        let _ = fs::remove_dir_all(&self.directory);
-    }
+        let found = poll();
+        due = Instant::now() + pause;
+        found
+    })
 }
 
-/// A file that `bench/peers/get` puts into `peers`.
-pub(crate) fn brought(peers: &Path, name: &str) -> Result<PathBuf, Box<dyn Error>> {
+/// Returns the path of a file that `bench/peers/get` installs in `peers`, or an error with
+/// instructions if it is missing.
+pub(crate) fn peer_file(peers: &Path, name: &str) -> Result<PathBuf, Box<dyn Error>> {
     let path = peers.join(name);
     match path.exists() {
         true => Ok(path.canonicalize()?),

@@ -1,55 +1,56 @@
-//! Three voters, whose leader can be killed, stopped, cut off, and made well again.
+//! Runs a local quorum for benchmarks, and injects and reverts faults such as kills and partitions.
 
 use crate::commit::leader::{self, Leader};
 use crate::meter::bytes_written;
+use crate::processes::poll_with_pause;
 use quorate_dev::certs::Authority;
 use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_ring::Engine;
 use quorate_security::ClientSecurity;
-use quorate_testbed::{Network, Voters, Way};
+use quorate_testbed::{Network, Process, Voters, Way, poll_until};
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal};
 use std::error::Error;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Child;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use std::{env, fs, thread};
+use std::{env, fs};
 
 pub(crate) use quorate_testbed::TOPIC;
 
 const VOTERS: u16 = 3;
 
-/// A node that can become a voter.
-pub(crate) const NEWCOMER: i32 = 4;
+/// The ID of the spare node, which can be started later and added as a voter.
+pub(crate) const SPARE_NODE: i32 = 4;
 
-/// How long the quorum may take until all voters are there and have (nearly) everything.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The maximum time to wait for the quorum to become stable or idle.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Between two looks at how the quorum is.
+/// The interval between polls of the quorum's state.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Records that a voter may be behind the leader's end: some are always on their way.
+/// The maximum lag, in records, at which a voter counts as caught up. Under load, some records are
+/// always in flight.
 const LAG_MAX: i64 = 50;
 
-/// How long all must have been well before the next fault.
-const CALM: Duration = Duration::from_millis(300);
+/// The time for which a quorum must stay caught up under one leader to count as stable.
+const STABLE_PERIOD: Duration = Duration::from_millis(300);
 
-/// A voter that is told to end does so within this time, on the slowest disk.
+/// The maximum time to wait for a signalled voter to exit, allowing for a slow disk.
 const ENDS_WITHIN: Duration = Duration::from_secs(20);
 
-/// Environment variable with the method that [`flush_method`] would find.
+/// The environment variable that presets the result of [`flush_method`], skipping the disk probe.
 pub(crate) const FLUSH_METHOD: &str = "QUORATE_BENCH_FLUSH_METHOD";
 
-/// Counts this process's quorums, so that each has a directory of its own.
+/// The number of quorums started by this process, used to give each a unique directory.
 static STARTED: AtomicU16 = AtomicU16::new(0);
 
 /// Where a command starts its voters, and what it starts.
 #[derive(clap::Args)]
-pub(crate) struct Home {
+pub(crate) struct QuorumArguments {
     /// Where the voters keep their data; must be on the disk that is meant
     #[arg(long, default_value = ".")]
     dir: PathBuf,
@@ -58,41 +59,42 @@ pub(crate) struct Home {
     quorate: Option<PathBuf>,
 }
 
-impl Home {
-    /// Voters with default settings there.
+impl QuorumArguments {
+    /// Returns a default quorum setup that uses this directory and binary.
     pub(crate) fn setup(&self) -> Setup<'_> {
         Setup::new(self.quorate.as_deref(), &self.dir)
     }
 }
 
-/// What a quorum is made of.
+/// The options for starting a benchmark quorum.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup<'a> {
-    /// Program to start voters with; None: `quorate` beside this one, built if need be.
+    /// The voters' binary. `None` selects the `quorate` next to this binary, building it if
+    /// necessary.
     pub(crate) program: Option<&'a Path>,
-    /// Their data is in a directory of its own in here.
+    /// The directory in which the quorum's own directory is created.
     pub(crate) parent: &'a Path,
-    /// Or in these directories, one for each voter.
+    /// One data directory per voter. If empty, all data is stored under `parent`.
     pub(crate) volumes: &'a [PathBuf],
-    /// KEY=VALUE for the configuration of each voter, beside its addresses.
+    /// Additional `KEY=VALUE` settings for every voter.
     pub(crate) settings: &'a [String],
-    /// Whether a relay stands before each voter, which can cut it off and delay what it hears.
+    /// Whether traffic between voters passes through relays that can delay or block it.
     pub(crate) is_relayed: bool,
-    /// Whether data and logs stay.
+    /// Whether to keep the data and logs after the quorum is dropped.
     pub(crate) is_kept: bool,
-    /// Whether the scheduler places the voters, also where there are few CPUs.
+    /// Whether to skip the CPU pinning that voters otherwise get on small machines.
     pub(crate) is_unpinned: bool,
-    /// Nodes that run from the start.
+    /// The number of voters to start.
     pub(crate) voters: u16,
     pub(crate) observers: u16,
-    /// Whether there is a fourth node, [`NEWCOMER`], that does not run yet.
-    pub(crate) has_newcomer: bool,
-    /// Whether each voter has an encrypted listener, too.
+    /// Whether to format a spare node, [`SPARE_NODE`], without starting it.
+    pub(crate) has_spare_node: bool,
+    /// Whether each voter gets an additional TLS listener.
     pub(crate) is_encrypted: bool,
 }
 
 impl<'a> Setup<'a> {
-    /// Voters with default settings, and nothing between them.
+    /// Creates a setup for three directly connected voters with default settings.
     pub(crate) fn new(program: Option<&'a Path>, parent: &'a Path) -> Self {
         Self {
             program,
@@ -104,35 +106,35 @@ impl<'a> Setup<'a> {
             is_unpinned: false,
             voters: VOTERS,
             observers: 0,
-            has_newcomer: false,
+            has_spare_node: false,
             is_encrypted: false,
         }
     }
 }
 
-/// A running quorum. Kills its processes with its value.
+/// A running quorum whose processes are killed on drop.
 pub(crate) struct Quorum {
-    /// `None` only while it ends.
+    /// The node processes. This is `None` only during `drop`.
     voters: Option<Voters>,
     directory: PathBuf,
     is_kept: bool,
     is_relayed: bool,
     is_unpinned: bool,
-    /// A command that was given to the leader.
-    order: Option<Child>,
-    /// The signal that a voter got last ends its process.
-    is_told_to_end: bool,
+    /// The running `quorate quorum transfer` command, if any.
+    order: Option<Process>,
+    /// Whether the last signal sent to a voter was SIGTERM or SIGKILL.
+    expects_exit: bool,
 }
 
 impl Quorum {
-    /// Starts the nodes. They have no leader yet.
+    /// Formats and starts the nodes, without waiting for a leader.
     pub(crate) fn start(setup: &Setup<'_>) -> Result<Quorum, Box<dyn Error>> {
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let name = format!("quorate-bench-{}-{number}", std::process::id());
         let directory = setup.parent.join(name);
         let _ = fs::remove_dir_all(&directory);
         let mut voters = Voters::of(setup.voters)
-            .observers(setup.observers + u16::from(setup.has_newcomer))
+            .observers(setup.observers + u16::from(setup.has_spare_node))
             .directory(&directory)
             .setting(setup.settings.join("\n"));
         voters = match setup.volumes.first() {
@@ -159,7 +161,7 @@ impl Quorum {
             is_relayed: setup.is_relayed,
             is_unpinned: setup.is_unpinned,
             order: None,
-            is_told_to_end: false,
+            expects_exit: false,
         };
         for id in 1..=i32::from(setup.voters + setup.observers) {
             quorum.run(id)?;
@@ -167,7 +169,7 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Starts a voter, mostly kept to one CPU where there are few, as `quorate dev` does it.
+    /// Starts node `id`. Unless pinning is disabled, it is pinned to a CPU as in `quorate dev`.
     pub(crate) fn run(&mut self, id: i32) -> io::Result<()> {
         self.voters_mut().start(id)?;
         let process = self.voters().process(id).map(u32::cast_signed);
@@ -187,25 +189,25 @@ impl Quorum {
         self.voters.as_mut().expect("it runs")
     }
 
-    /// Ids and client addresses.
+    /// Returns the ID and client address of each voter.
     pub(crate) fn addresses(&self) -> Vec<(i32, String)> {
         let voters = self.voters();
         let address = |id| format!("127.0.0.1:{}", voters.port(id));
         voters.ids().map(|id| (id, address(id))).collect()
     }
 
-    /// Client addresses.
+    /// Returns the client addresses of the voters.
     pub(crate) fn servers(&self) -> Vec<String> {
         let addresses = self.addresses().into_iter();
         addresses.map(|(_, address)| address).collect()
     }
 
-    /// Where to write, once there is a leader.
+    /// Waits for a leader and returns its connection details.
     pub(crate) fn leader(&self) -> Result<Leader, Box<dyn Error>> {
         leader::find(&self.servers(), TOPIC)
     }
 
-    /// The encrypted listener of each voter, by its id, and how it is spoken to.
+    /// Returns the voters' TLS addresses in ID order, and the client settings needed to connect.
     pub(crate) fn encrypted(&self) -> Result<(Vec<String>, ClientSecurity), Box<dyn Error>> {
         let voters = self.voters();
         let address = |id| voters.listener(id, ENCRYPTED);
@@ -213,14 +215,14 @@ impl Quorum {
         Ok((voters.ids().map(address).collect(), security))
     }
 
-    /// The processes that run, by voter.
+    /// Returns the node ID and process ID of each running voter.
     pub(crate) fn processes(&self) -> Vec<(i32, u32)> {
         let voters = self.voters();
         let process = |id| Some((id, voters.process(id)?));
         voters.ids().filter_map(process).collect()
     }
 
-    /// What a voter counts about itself, as Prometheus reads it.
+    /// Returns a voter's raw HTTP response to `GET /metrics`.
     pub(crate) fn metrics(&self, id: i32) -> io::Result<String> {
         let port = self.voters().admin_port(id);
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
@@ -231,17 +233,17 @@ impl Quorum {
         Ok(response)
     }
 
-    /// The process of a node.
+    /// Returns the process ID of a node, or an error if it is not running.
     pub(crate) fn process(&self, id: i32) -> Result<u32, Box<dyn Error>> {
         Ok(self.voters().process(id).ok_or("a voter has stopped")?)
     }
 
-    /// The directory of a node's log.
+    /// Returns the directory of a node's log.
     pub(crate) fn log_dir(&self, id: i32) -> PathBuf {
         self.voters().log_dir(id)
     }
 
-    /// First offsets of a voter's segments.
+    /// Returns the base offsets of a voter's segments, in no particular order.
     pub(crate) fn segments(&self, id: i32) -> io::Result<Vec<i64>> {
         let mut firsts = Vec::new();
         for entry in fs::read_dir(self.voters().log_dir(id))? {
@@ -252,7 +254,7 @@ impl Quorum {
         Ok(firsts)
     }
 
-    /// What voters send each other from now on arrives so much later.
+    /// Sets the one-way network delay between all voters.
     pub(crate) fn delay(&self, delay: Duration) {
         let voters = self.voters();
         let way = Way {
@@ -265,31 +267,32 @@ impl Quorum {
         }
     }
 
-    /// Waits until all voters follow one leader and have what it has. Returns the leader.
-    pub(crate) fn wait_until_whole(&self) -> Result<i32, Box<dyn Error>> {
-        let end = Instant::now() + PATIENCE;
+    /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
+    pub(crate) fn wait_until_stable(&self) -> Result<i32, Box<dyn Error>> {
         let mut whole_since: Option<(i32, Instant)> = None;
-        while Instant::now() < end {
+        let leader = poll_with_pause(TIMEOUT, PAUSE, || {
             whole_since = match (self.leader_of_all(), whole_since) {
                 (Some(leader), Some((before, since))) if leader == before => {
-                    if since.elapsed() >= CALM {
-                        return Ok(leader);
+                    if since.elapsed() >= STABLE_PERIOD {
+                        return Some(leader);
                     }
                     whole_since
                 }
                 (leader, _) => leader.map(|leader| (leader, Instant::now())),
             };
-            thread::sleep(PAUSE);
-        }
-        Err(format!("the voters do not form a stable quorum within {PATIENCE:?}").into())
+            None
+        });
+        let what = format!("the voters do not form a stable quorum within {TIMEOUT:?}");
+        leader.map_or_else(|| self.voters().fail(&what), Ok)
     }
 
-    /// The same, and waits until the voters write nothing: new ones prepare their next segment.
+    /// Waits until the quorum is stable and background writes, such as segment preallocation, have
+    /// stopped. Returns the leader's ID.
     pub(crate) fn wait_until_quiet(&self) -> Result<i32, Box<dyn Error>> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         let mut written = None;
         loop {
-            let leader = self.wait_until_whole()?;
+            let leader = self.wait_until_stable()?;
             let voters = self.processes().into_iter();
             let now = bytes_written(voters.map(|(_, process)| process))?;
             if written == Some(now) || Instant::now() > end {
@@ -299,7 +302,7 @@ impl Quorum {
         }
     }
 
-    /// Whether a voter has nearly all that the leader has.
+    /// Returns whether voter `id` is within [`LAG_MAX`] records of the end of the log.
     pub(crate) fn has_caught_up(&self, id: i32) -> bool {
         let Some(response) = self.newest_answer() else {
             return false;
@@ -327,18 +330,18 @@ impl Quorum {
     }
 
     pub(crate) fn signal(&mut self, id: i32, signal: Signal) -> Result<(), Box<dyn Error>> {
-        self.is_told_to_end = matches!(signal, Signal::TERM | Signal::KILL);
+        self.expects_exit = matches!(signal, Signal::TERM | Signal::KILL);
         self.voters().signal(id, signal)
     }
 
-    /// Has the leader hand over to the next voter. Returns before it does.
-    pub(crate) fn order_transfer(&mut self, leader: i32) -> Result<(), Box<dyn Error>> {
+    /// Starts a leadership transfer to the next voter, without waiting for it to finish.
+    pub(crate) fn start_transfer(&mut self, leader: i32) -> Result<(), Box<dyn Error>> {
         let successor = leader % i32::from(VOTERS) + 1;
-        self.order = Some(self.voters().transfer(successor).spawn()?);
+        self.order = Some(Process::spawn(&mut self.voters().transfer(successor))?);
         Ok(())
     }
 
-    /// Runs a command of `quorate quorum`.
+    /// Runs a `quorate quorum` subcommand against this quorum.
     pub(crate) fn change(&self, arguments: &[&str]) -> Result<(), Box<dyn Error>> {
         let command = [&["quorum"], arguments].concat();
         let output = self.voters().client(&command).output()?;
@@ -349,42 +352,43 @@ impl Quorum {
     }
 
     pub(crate) fn switch_conditions_on(&self) -> Result<(), Box<dyn Error>> {
-        self.wait_until_whole()?;
+        self.wait_until_stable()?;
         self.change(&["policy", "--set", "conditions=on"])
     }
 
-    /// Kills a voter, and waits for its end.
+    /// Kills a voter and waits for its process to exit.
     pub(crate) fn kill(&mut self, id: i32) -> Result<(), Box<dyn Error>> {
         self.voters_mut().kill(id)
     }
 
-    /// Moves the leadership to this voter.
+    /// Transfers leadership to voter `id`, unless it is already the leader.
     pub(crate) fn make_leader(&self, id: i32) -> Result<(), Box<dyn Error>> {
-        match self.wait_until_whole()? == id || self.voters().transfer(id).status()?.success() {
+        match self.wait_until_stable()? == id || self.voters().transfer(id).status()?.success() {
             true => Ok(()),
             false => Err(format!("voter {id} did not become the leader").into()),
         }
     }
 
-    /// Starts the newcomer. It makes it a voter with [`Self::add_newcomer`].
-    pub(crate) fn start_newcomer(&mut self) -> io::Result<()> {
-        self.run(NEWCOMER)
+    /// Starts the spare node as an observer. [`Self::add_spare_node`] makes it a voter.
+    pub(crate) fn start_spare_node(&mut self) -> io::Result<()> {
+        self.run(SPARE_NODE)
     }
 
-    /// Tries until the leader adds the newcomer, which then has all records.
-    pub(crate) fn add_newcomer(&self, end: Instant) -> Result<(), Box<dyn Error>> {
-        let id = NEWCOMER.to_string();
-        loop {
-            match self.change(&["add-voter", "--id", &id]) {
-                Err(error) if Instant::now() > end => return Err(error),
-                // Each try is a process, and commits would feel many of them.
-                Err(_) => thread::sleep(Duration::from_secs(1)),
-                added => return added,
-            }
-        }
+    /// Adds the spare node as a voter, retrying until it has caught up or the deadline `end`
+    /// passes.
+    pub(crate) fn add_spare_node(&self, end: Instant) -> Result<(), Box<dyn Error>> {
+        let id = SPARE_NODE.to_string();
+        let limit = end.saturating_duration_since(Instant::now());
+        let mut outcome = Ok(());
+        // Retry slowly, because each attempt spawns a process that disturbs the measurement.
+        poll_with_pause(limit, Duration::from_secs(1), || {
+            outcome = self.change(&["add-voter", "--id", &id]);
+            outcome.is_ok().then_some(())
+        });
+        outcome
     }
 
-    /// Separates a voter from the others.
+    /// Partitions voter `id` from the other voters.
     pub(crate) fn cut_off(&self, id: i32) {
         let voters = self.voters();
         voters
@@ -392,7 +396,8 @@ impl Quorum {
             .cut_off(id, voters.ids().filter(|other| *other != id));
     }
 
-    /// Undoes whatever was done to a voter.
+    /// Recovers from the last fault. Waits for a pending leadership transfer, or else heals the
+    /// network and resumes or restarts voter `id`.
     pub(crate) fn repair(&mut self, id: i32) -> Result<(), Box<dyn Error>> {
         if let Some(mut order) = self.order.take() {
             return match order.wait()? {
@@ -410,25 +415,20 @@ impl Quorum {
         Ok(())
     }
 
-    /// Whether a voter has ended, or does so soon.
+    /// Waits a limited time for voter `id` to exit, and returns whether it did.
     fn is_ending(&mut self, id: i32) -> io::Result<bool> {
-        let is_told = std::mem::take(&mut self.is_told_to_end);
-        let end = Instant::now() + if is_told { ENDS_WITHIN } else { CALM };
-        while Instant::now() < end {
-            if !self.voters_mut().is_running(id)? {
-                return Ok(true);
-            }
-            thread::sleep(PAUSE);
-        }
-        Ok(false)
+        let is_told = std::mem::take(&mut self.expects_exit);
+        let limit = if is_told { ENDS_WITHIN } else { STABLE_PERIOD };
+        let status = poll_until(limit, || self.voters_mut().ended(id).transpose());
+        Ok(status.transpose()?.is_some())
     }
 }
 
-/// Name of the encrypted listener, and the file with a client's settings for it.
+/// The name of the TLS listener.
 const ENCRYPTED: &str = "ENCRYPTED";
 const CLIENT_SETTINGS: &str = "client.properties";
 
-/// Gives each voter an encrypted listener beside the plain ones.
+/// Adds a TLS listener to each voter, and writes the matching client settings.
 fn encrypt(voters: &mut Voters, directory: &Path) -> Result<(), Box<dyn Error>> {
     let directory = std::path::absolute(directory)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
@@ -457,8 +457,8 @@ fn encrypt(voters: &mut Voters, directory: &Path) -> Result<(), Box<dyn Error>> 
     Ok(())
 }
 
-/// How logs in `dir` are flushed: as `quorate format` would choose, which is tried out once for all
-/// quorums of this process. A report says it to the processes that it measures by.
+/// Returns the flush method that `quorate format` would choose for `dir`. The disk is probed once
+/// per process, and reports pass the result to their subprocesses in [`FLUSH_METHOD`].
 pub(crate) fn flush_method(dir: &Path) -> Result<&'static str, Box<dyn Error>> {
     static CHOSEN: OnceLock<String> = OnceLock::new();
     if let Some(chosen) = CHOSEN.get() {
@@ -472,7 +472,7 @@ pub(crate) fn flush_method(dir: &Path) -> Result<&'static str, Box<dyn Error>> {
 }
 
 fn best_flush_method(dir: &Path) -> Result<String, Box<dyn Error>> {
-    // Another process may try them out beside this one.
+    // Use a unique directory, because another process may be probing concurrently.
     let scratch = dir.join(format!("quorate-bench-{}-probe", std::process::id()));
     fs::create_dir_all(&scratch)?;
     let found = probe(&scratch, Engine::Uring, MEASURED);

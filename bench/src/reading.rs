@@ -1,18 +1,20 @@
-//! A consumer reads a cold log from its beginning as fast as it can, while one client commits.
+//! The `reading` benchmark, in which a consumer reads an uncached log at full speed while one
+//! client commits.
 //!
-//! A plain reader of the same files gives the speed of the disk. A second one reads with O_DIRECT
-//! into huge pages, which some virtual disks serve much faster.
+//! Reading the same files directly gives the speed of the disk. A second baseline uses `O_DIRECT`
+//! and huge pages, which some virtual disks serve much faster.
 //!
-//! The floor is the consumer's work without a node: direct reads at half of the disk's speed, sent
-//! through a socket at the lowest priority. It shows the effect of that work alone on commits.
+//! The floor does the consumer's work without a node: it reads at half the disk's speed and sends
+//! the data through a socket at the lowest priority. This shows how much that work alone affects
+//! commits.
 
 use crate::commit::leader::Leader;
 use crate::commit::{Plan, load};
 use crate::consumer::Consumer;
 use crate::disturbed::reader::fill;
 use crate::latency::{Latencies, median};
-use crate::quorum::{Home, Quorum, Setup, TOPIC};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup, TOPIC};
 use quorate_ring::{AlignedBuf, run_only_when_idle};
 use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
 use rustix::fs::{Advice, fadvise};
@@ -40,16 +42,16 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// Medians of the rounds.
+/// The results for one reader, as medians over all rounds.
 #[derive(Serialize)]
 struct Row {
-    /// `None`: the floor.
+    /// The consumer's simulated round-trip time, or `None` for the baseline that bypasses the node.
     round_trip_ms: Option<u64>,
     mb_per_s: f64,
     disk_mb_per_s: f64,
@@ -68,7 +70,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         is_unpinned: true,
         ..arguments.home.setup()
     })?;
-    quorum.wait_until_whole()?;
+    quorum.wait_until_stable()?;
     let bytes = arguments.megabytes * 1_000_000;
     fill(&quorum.servers(), TOPIC, bytes, 500)?;
     let files = fs::read_dir(quorum.log_dir(quorum.wait_until_quiet()?))?
@@ -83,12 +85,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let readers: Vec<_> = trips.map(Some).chain([None]).collect();
     let mut rounds = vec![Vec::new(); readers.len()];
     for _ in 0..arguments.rounds {
-        forget_pages(&files)?;
+        evict_from_cache(&files)?;
         let disk = read_files(&files, OpenMode::Read, 1 << 20, |_| Ok(()))?;
-        forget_pages(&files)?;
+        evict_from_cache(&files)?;
         let direct = read_files(&files, OpenMode::ReadDirect, 1 << 20, |_| Ok(()))?;
         for (reader, rounds) in readers.iter().zip(&mut rounds) {
-            forget_pages(&files)?;
+            evict_from_cache(&files)?;
             let read = || match reader.map(Duration::from_millis) {
                 Some(round_trip) => {
                     consume(&leader.address, arguments.fetch_bytes, bytes, round_trip)
@@ -115,7 +117,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
                 "{who}: {speed:.0} of {disk:.0} MB/s; commits relative to quiet ones: \
                  p50 {p50:.2}, p98 {p98:.2}, p99 {p99:.2} ({beside} us)"
             );
-            told::tell(arguments.json, line);
+            output::print_line(arguments.json, line);
         }
     }
     let rows = readers.iter().zip(rounds).map(|(ms, rounds)| {
@@ -134,10 +136,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             p98_ratio: figure(8),
         }
     });
-    told::finish(arguments.json, &rows.collect::<Vec<_>>())
+    output::finish(arguments.json, &rows.collect::<Vec<_>>())
 }
 
-/// Returns the speed of `read`, the commits before and after it, and those during it.
+/// Runs `read` concurrently with commits. Returns its speed, the commit latencies before and after
+/// it, and the latencies during it.
 fn beside_commits(
     leader: &Leader,
     read: impl FnOnce() -> io::Result<f64> + Send,
@@ -160,7 +163,7 @@ fn beside_commits(
     Ok((speed, quiet, beside))
 }
 
-/// Commits for a quarter of a second. The warm-up leaves out the start of the new connection.
+/// Records commit latencies for 250 ms, after a short warm-up that excludes connection setup.
 fn commit(leader: &Leader, latencies: &mut Latencies) -> Result<(), Box<dyn Error>> {
     let plan = Plan {
         warm_up: Duration::from_millis(2),
@@ -170,7 +173,7 @@ fn commit(leader: &Leader, latencies: &mut Latencies) -> Result<(), Box<dyn Erro
     Ok(())
 }
 
-pub(crate) fn forget_pages(files: &[PathBuf]) -> io::Result<()> {
+pub(crate) fn evict_from_cache(files: &[PathBuf]) -> io::Result<()> {
     files
         .iter()
         .try_for_each(|path| Ok(fadvise(File::open(path)?, 0, None, Advice::DontNeed)?))
@@ -195,13 +198,13 @@ fn read_files(
     Ok(bytes as f64 / 1e6 / start.elapsed().as_secs_f64())
 }
 
-/// Sends the files through a socket, at this speed at most. Returns the speed, in MB/s.
+/// Sends the files through a loopback socket at up to `mb_per_s`, and returns the achieved MB/s.
 fn floor(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
     const STEP_BYTES: usize = 256 << 10;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut sender = TcpStream::connect(listener.local_addr()?)?;
     let (mut receiver, _) = listener.accept()?;
-    // It inherits the priority, and ends with the sender.
+    // The receiver thread inherits the low priority, and exits when the sender closes.
     thread::spawn(move || {
         let mut buffer = vec![0; STEP_BYTES];
         while let Ok(1..) = receiver.read(&mut buffer) {}

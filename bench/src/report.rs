@@ -1,8 +1,9 @@
-//! Reports: measures a topic, and writes its page with CSV files and pictures beside it.
+//! The `report` subcommand, which runs benchmarks and writes Markdown pages with CSV files and
+//! plots.
 //!
-//! Each topic has a module that writes its page.
-//! `origin` describes where and when figures were measured, and `table` writes them.
-//! `plot` and `flame` draw.
+//! Most measurements run this binary again with `--json`. Each topic has a module that turns the
+//! output into a page. `origin` records where and when results were measured, `table` formats them,
+//! and `plot` and `flame` draw SVG files.
 
 mod etcd;
 mod failover;
@@ -26,7 +27,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Where reports go by default. Quick ones must not replace published figures.
+/// The default output directory. Quick reports use another one, so that they do not overwrite
+/// published results.
 const PUBLISHED: &str = "perf-reports";
 const QUICK: &str = "target/perf-reports";
 
@@ -172,17 +174,17 @@ impl Report<'_> {
         self.arguments.out.as_deref().unwrap_or(Path::new(default))
     }
 
-    /// Name of a file beside the page, as links have it.
+    /// Returns the name of one of the page's attachments, for use in links.
     fn name(&self, what: &str, extension: &str) -> String {
         format!("{}-{what}.{extension}", self.page())
     }
 
-    /// Path of a file beside the page.
-    fn beside(&self, what: &str, extension: &str) -> PathBuf {
+    /// Returns the path of one of the page's attachments, such as a CSV file or plot.
+    fn file_path(&self, what: &str, extension: &str) -> PathBuf {
         self.out().join(self.name(what, extension))
     }
 
-    /// `long`, or `short` for a quick report.
+    /// Returns `short` for a `--quick` report, and `long` otherwise.
     fn either<'a>(&self, long: &'a str, short: &'a str) -> &'a str {
         match self.arguments.quick {
             true => short,
@@ -207,23 +209,23 @@ impl Report<'_> {
     }
 }
 
-/// The rows of a table; a missing table has none.
+/// Returns the elements of a JSON array, or an empty slice for any other value.
 fn list(rows: &Value) -> &[Value] {
     rows.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// A number of a row as text, with this many digits after the point.
+/// Formats `row[key]` with `digits` decimals, or as "-" if it is not a number.
 fn number(row: &Value, key: &str, digits: usize) -> String {
     let value = row[key].as_f64();
     value.map_or("-".into(), |value| format!("{value:.digits$}"))
 }
 
-/// A text of a row.
+/// Returns the string at `row[key]`, or an empty string if there is none.
 fn words<'a>(row: &'a Value, key: &str) -> &'a str {
     row[key].as_str().unwrap_or_default()
 }
 
-/// Path of a temporary file of this process.
+/// Returns a temporary path in `dir` that is unique to this process.
 fn temporary(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("quorate-bench-{}-{name}", std::process::id()))
 }
@@ -233,7 +235,7 @@ mod tests {
     use super::*;
     use clap::{Args, FromArgMatches};
 
-    /// A change of the generator has to be published too:
+    /// Checks that the published pages are up to date. After changing the report code, run
     /// `quorate-bench report --redraw`.
     #[test]
     fn published_performance_report_is_what_its_csv_files_give() {

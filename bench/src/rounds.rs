@@ -1,7 +1,7 @@
-//! Named figures of several systems, measured round by round.
+//! Collects the per-round values of named metrics for several systems.
 
 use crate::latency::median;
-use crate::told;
+use crate::output;
 use serde::{Deserialize, Serialize};
 use std::error::Error;
 
@@ -47,8 +47,8 @@ impl Rounds {
         } in &self.0
         {
             let median = median(rounds.clone()).unwrap_or_default();
-            told::tell(json, format!("{system:20} {figure:50} {median:10.1}"));
+            output::print_line(json, format!("{system:20} {figure:50} {median:10.1}"));
         }
-        told::finish(json, &self.0)
+        output::finish(json, &self.0)
     }
 }

@@ -1,11 +1,12 @@
-//! The cost of a commit while one kind of work grows. Each size gets a new quorum.
+//! The `scale` benchmark, which measures the cost of a commit as one dimension grows, such as
+//! connections or log size. Each size uses a fresh quorum.
 
 use crate::commit::{Plan, load};
 use crate::consumer::Consumer;
 use crate::disturbed::reader::{fill, fill_keys};
 use crate::meter::{cpu_s, number_after};
-use crate::quorum::{Home, Quorum, TOPIC};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, TOPIC};
 use clap::ValueEnum;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll;
@@ -28,7 +29,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -68,9 +69,9 @@ impl Work {
 struct Row {
     work: Work,
     size: u32,
-    /// Of the leader's process, per commit.
+    /// The leader's CPU time per commit.
     cpu_us: f64,
-    /// The most that the leader has had.
+    /// The leader's peak resident memory.
     memory_mb: f64,
     p50_us: f64,
     p99_us: f64,
@@ -86,7 +87,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         for &size in work.sizes().iter().take(arguments.sizes) {
             let row = measure(arguments, work, size)
                 .map_err(|error| format!("{work:?} {size}: {error}"))?;
-            told::tell(
+            output::print_line(
                 arguments.json,
                 format!(
                     "{work:?} {size}: {:.0} us of CPU, {:.0} MB, p50 {} us, p99 {} us",
@@ -96,7 +97,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             rows.push(row);
         }
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn Error>> {
@@ -120,7 +121,7 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn 
     }
     setup.settings = &settings;
     let quorum = Quorum::start(&setup)?;
-    quorum.wait_until_whole()?;
+    quorum.wait_until_stable()?;
     match work {
         Work::LogMegabytes => fill(&quorum.servers(), TOPIC, u64::from(size) * 1_000_000, 1000)?,
         Work::Keys => make_snapshot(&quorum, size)?,
@@ -184,7 +185,7 @@ fn make_snapshot(quorum: &Quorum, keys: u32) -> Result<(), Box<dyn Error>> {
     Err("the voter made no snapshot within two minutes".into())
 }
 
-/// Keeps all consumers at the end of the log.
+/// Tails the log with all `consumers` until `stop` is set.
 fn follow(mut consumers: Vec<Consumer>, stop: &AtomicBool) -> io::Result<()> {
     let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
     for (number, consumer) in (0..).zip(&mut consumers) {

@@ -1,11 +1,11 @@
-//! What encryption costs: the same work over a plain and over an encrypted listener of one quorum,
-//! in turns.
+//! The `secured` benchmark, which alternates the same workload between a plaintext and a TLS
+//! listener of one quorum.
 
 use crate::commit::{Plan, leader::Leader, load};
 use crate::disturbed::reader;
 use crate::latency::median;
-use crate::quorum::{Home, Quorum, Setup, TOPIC};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup, TOPIC};
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions};
 use quorate_format::batches;
@@ -16,10 +16,10 @@ use serde::Serialize;
 use std::error::Error;
 use std::time::{Duration, Instant};
 
-/// Commits in flight for the rate.
+/// The number of commits in flight when measuring throughput.
 const CLIENTS: usize = 256;
 
-/// Bytes in the log for the reader, and bytes that it asks for at once.
+/// The number of bytes appended before read throughput is measured.
 const FILL_BYTES: u64 = 256_000_000;
 const FETCH_BYTES: i32 = 1 << 20;
 
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -41,16 +41,16 @@ pub(crate) struct Arguments {
 #[derive(Serialize)]
 struct Row {
     what: &'static str,
-    /// Medians over the rounds.
+    /// The median result on the plaintext listener.
     plain: f64,
     encrypted: f64,
-    /// Median of the ratios, encrypted to plain.
+    /// The median ratio of the TLS result to the plaintext result.
     ratio: f64,
-    /// The ratio of each plain round to the one before it.
+    /// The median ratio between consecutive plaintext rounds, which shows the noise.
     control: Option<f64>,
 }
 
-/// A listener, as its clients know it.
+/// The connection details of one of the leader's listeners.
 struct Listener {
     leader: Leader,
     server: (String, u16),
@@ -91,7 +91,7 @@ impl Listener {
     }
 }
 
-/// Reads the log from its start, again and again. MB per second.
+/// Reads the log repeatedly for `seconds`, and returns the throughput in MB/s.
 async fn read(
     server: &(String, u16),
     security: ClientSecurity,
@@ -154,7 +154,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         }
         let control = median(all[0].windows(2).map(|two| two[1] / two[0]).collect());
         let [plain, encrypted, ratio] = all.map(|figures| median(figures).unwrap_or_default());
-        told::tell(
+        output::print_line(
             arguments.json,
             format!("{what}: plain {plain:.0}, encrypted {encrypted:.0}, ratio {ratio:.2}"),
         );
@@ -166,5 +166,5 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             control,
         });
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }

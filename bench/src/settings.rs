@@ -1,22 +1,22 @@
-//! What a setting changes: quorums with it and without it take turns, block by block, on one
-//! machine.
+//! The `settings` benchmark, which alternates between a default quorum and quorums with changed
+//! settings.
 //!
-//! A ratio is taken within each round, setting to defaults, and its median over the rounds counts:
-//! what else the machine does changes from minute to minute, and befalls both.
+//! Background noise varies from minute to minute, so ratios to the defaults are computed within
+//! each round and their median is reported.
 //!
-//! With delays a relay stands between the voters, as a network would. What the relay itself costs
-//! is measured as well: a quorum with defaults and without one is among those that take turns.
+//! With `--delay-ms`, relays between the voters simulate a network. A default quorum without relays
+//! is measured too, to show the relays' own overhead.
 
 use crate::commit::{Plan, load};
 use crate::latency::Latencies;
-use crate::quorum::{Home, Quorum, Setup};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments, Setup};
 use serde::Serialize;
 use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Commits under way when the most that a quorum can do is looked for, and in an open loop.
+/// The limit on commits in flight when probing peak throughput or running an open loop.
 const MANY: usize = 1024;
 
 const DEFAULTS: &str = "defaults";
@@ -51,25 +51,26 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 5)]
     rounds: usize,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// A quorum with its setting.
+/// A running quorum and the setting that it tests.
 struct Trial {
     setting: String,
     quorum: Quorum,
 }
 
-/// What one setting came to under one load. Ratios are to the defaults, the median of the rounds.
+/// The results of one setting under one load. Ratios are relative to the defaults, as medians over
+/// all rounds.
 #[derive(Debug, Serialize)]
 struct Row {
     setting: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     delay_ms: Option<f64>,
-    /// Commits under way at once, unless there is a rate.
+    /// The number of commits in flight. With a fixed `rate`, this is only an upper limit.
     clients: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     rate: Option<f64>,
@@ -77,7 +78,7 @@ struct Row {
     p99_us: f64,
     commits_per_s: f64,
     p50_ratio: f64,
-    /// Lowest and highest of a round.
+    /// The lowest and highest p50 ratio of any round.
     p50_ratio_range: [f64; 2],
     p99_ratio: f64,
     commits_ratio: f64,
@@ -108,7 +109,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     for &delay_ms in &arguments.delay_ms {
         let delay = Duration::from_secs_f64(delay_ms / 1e3);
         trials.iter().for_each(|trial| trial.quorum.delay(delay));
-        // Followers measure the new round trip first.
+        // Let the followers adapt their pipeline depth to the new round-trip time.
         for trial in trials
             .iter()
             .filter(|trial| !trial.setting.contains("fetch.pipeline.depth"))
@@ -120,7 +121,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     if !is_relayed {
         measure(arguments, &trials, None, &mut rows)?;
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 impl Trial {
@@ -157,7 +158,7 @@ impl Trial {
     }
 }
 
-/// Measures all trials, the defaults first, under each load.
+/// Measures all `trials` under each load. The first trial must be the one with default settings.
 fn measure(
     arguments: &Arguments,
     trials: &[&Trial],
@@ -191,20 +192,20 @@ fn measure(
     for plan in &plans {
         for row in in_turn(arguments.rounds, trials, plan)? {
             let row = Row { delay_ms, ..row };
-            told::tell(arguments.json, row.text());
+            output::print_line(arguments.json, row.text());
             rows.push(row);
         }
     }
     Ok(())
 }
 
-/// Blocks of each trial in turn.
+/// Runs `plan` on each trial in every round, and returns one result row per trial.
 fn in_turn(rounds: usize, trials: &[&Trial], plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
     let mut blocks: Vec<Vec<Latencies>> = trials.iter().map(|_| Vec::new()).collect();
     for round in 0..rounds {
         eprintln!("round {} of {rounds}", round + 1);
-        // Each is first once, and nobody runs twice in a row: a quorum still prepares its next
-        // segment then, which made one with the same settings a tenth slower.
+        // Rotate the order instead of reversing it. A quorum that runs twice in a row is still
+        // preallocating its next segment, which costs about 10%.
         for place in 0..trials.len() {
             let index = (place + round) % trials.len();
             blocks[index].push(trials[index].run(plan)?);

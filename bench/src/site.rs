@@ -1,4 +1,4 @@
-//! Where the three nodes of a system keep their data, and how far apart they are.
+//! The storage and network placement of a system's three nodes.
 
 use quorate_testbed::Network;
 use std::io;
@@ -6,23 +6,25 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// By default, the nodes share one disk and nothing is between them.
+/// The volumes of a system's nodes and the network delay between them. The default is one shared
+/// disk and no delay.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Site {
     /// An empty directory for each node.
     pub(crate) volumes: Vec<PathBuf>,
-    /// One way.
+    /// The one-way network delay between two nodes.
     pub(crate) delay: Duration,
 }
 
 impl Site {
-    /// The volume of node number `index`, or else `shared`.
+    /// Returns the volume of node `index`, or `shared` if it has none.
     pub(crate) fn dir<'a>(&'a self, index: usize, shared: &'a Path) -> &'a Path {
         self.volumes.get(index).map_or(shared, PathBuf::as_path)
     }
 
-    /// The address at which the other nodes reach this local port.
-    pub(crate) fn distant(&self, port: u16) -> io::Result<SocketAddr> {
+    /// Returns the address that peers should use for the local `port`, starting a relay if a delay
+    /// is configured.
+    pub(crate) fn peer_address(&self, port: u16) -> io::Result<SocketAddr> {
         let port = match self.delay.is_zero() {
             true => port,
             false => Network::delayed_port(port, self.delay)?,

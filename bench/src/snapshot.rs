@@ -1,9 +1,10 @@
-//! What it costs to make a snapshot of a compacted log, against plain writes of as many bytes.
+//! The `snapshot` benchmark, which compares creating a snapshot of a compacted log with plain
+//! writes of the same size.
 //!
-//! The log has one record for each key, so that the whole state is new. It is removed at the end.
+//! The log has one record per key, so the whole state is new. The log is deleted at the end.
 
 use crate::latency::median;
-use crate::told;
+use crate::output;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};
@@ -40,7 +41,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// Snapshots of one log. Medians of the rounds.
+/// The snapshot results for one number of keys. Timings are medians over all rounds.
 #[derive(Serialize)]
 struct Row {
     keys: u64,
@@ -48,10 +49,10 @@ struct Row {
     snapshot_bytes: u64,
     seconds: f64,
     mb_per_s: f64,
-    /// Plain writes of as many bytes, with an fsync at the end.
+    /// The throughput of writing the same number of bytes to a plain file, with one final fsync.
     disk_mb_per_s: f64,
     ratio_to_disk: f64,
-    /// The most memory that making one took, in bytes.
+    /// The peak additional memory used while creating a snapshot.
     memory_bytes: u64,
 }
 
@@ -65,7 +66,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         let row = measure(arguments, &dir, *keys);
         fs::remove_dir_all(&dir)?;
         let row = row?;
-        told::tell(
+        output::print_line(
             arguments.json,
             format!(
                 "{} keys, a log of {:.0} MB: a snapshot of {:.0} MB in {:.2} s, {:.0} MB/s; plain \
@@ -82,7 +83,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         );
         rows.push(row);
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Result<Row, Box<dyn Error>> {
@@ -101,7 +102,7 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Result<Row, Box<dyn 
     for _ in 0..arguments.rounds {
         let plan = SnapshotPlan::new(index, None, index.flushed_end(), policy, None, limits, 0);
         let before = memory("VmRSS:")?;
-        forget_peak()?;
+        reset_peak_memory()?;
         let started = Instant::now();
         let made = plan.run(&FileDisk, &mut |_| true)?;
         let took = started.elapsed().as_secs_f64();
@@ -152,7 +153,8 @@ fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Result<(), Box<dy
     Ok(log.close()?)
 }
 
-/// Writes so many bytes as a snapshot is written: in order, then an fsync. Gives the seconds.
+/// Writes `bytes` bytes sequentially and fsyncs them, as a snapshot does. Returns the elapsed
+/// seconds.
 fn write_plainly(path: &Path, bytes: u64) -> Result<f64, Box<dyn Error>> {
     let block = vec![b'p'; WRITE_BYTES];
     let started = Instant::now();
@@ -169,8 +171,8 @@ fn write_plainly(path: &Path, bytes: u64) -> Result<f64, Box<dyn Error>> {
     Ok(took)
 }
 
-/// Has the kernel forget the most memory that this process had.
-fn forget_peak() -> Result<(), Box<dyn Error>> {
+/// Resets the kernel's record of this process's peak resident memory (`VmHWM`).
+fn reset_peak_memory() -> Result<(), Box<dyn Error>> {
     Ok(fs::write("/proc/self/clear_refs", "5")?)
 }
 

@@ -1,17 +1,18 @@
-//! Where the time of a commit goes: the stages that voters measure themselves, by load.
+//! The `stages` benchmark, which breaks commit latency down into the stages that voters measure.
 //!
-//! Voters keep a histogram of each stage, and show it on their admin listener. What a run adds to
-//! them is its own. Stages overlap: a follower writes while the leader does.
+//! Each voter exports one histogram per stage on its admin listener. The benchmark reports the
+//! difference between scrapes before and after a run. Stages overlap, because followers write while
+//! the leader does.
 
 use crate::commit::{Plan, load};
-use crate::quorum::{Home, Quorum};
-use crate::told;
+use crate::output;
+use crate::quorum::{Quorum, QuorumArguments};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
-/// How names of these histograms end, before what the exposition adds.
+/// The common suffix of the stage histograms' metric names, before `_bucket`, `_sum` or `_count`.
 const FAMILY: &str = "_stage_seconds";
 
 #[derive(clap::Args)]
@@ -23,26 +24,26 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
 }
 
-/// One stage under one load.
+/// The latency of one commit stage under one load.
 #[derive(Debug, Serialize)]
 struct Row {
     clients: usize,
-    /// The leader, or the followers together.
+    /// The role that was measured: "leader", or "followers" for all followers combined.
     role: &'static str,
     stage: String,
     mean_us: f64,
-    /// Upper bound of the histogram's step that 99 in 100 lie within or below; missing if that is
-    /// its last.
+    /// The upper bound of the histogram bucket that contains the p99, or `None` for the `+Inf`
+    /// bucket.
     p99_us: Option<f64>,
 }
 
-/// A histogram as it is shown: counts up to each bound, in seconds.
+/// A parsed Prometheus histogram, with cumulative counts for bucket bounds in seconds.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Histogram {
     sum: f64,
@@ -85,14 +86,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
                 row.mean_us,
                 p99.unwrap_or_default()
             );
-            told::tell(arguments.json, text);
+            output::print_line(arguments.json, text);
         }
         rows.extend(more);
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
-/// The stages of the leader, and those of the followers added up.
+/// Scrapes the stage histograms, and returns the leader's and the sum of the followers'.
 fn read(quorum: &Quorum, leading: i32) -> Result<[Stages; 2], Box<dyn Error>> {
     let mut roles = [Stages::new(), Stages::new()];
     for (id, _) in quorum.processes() {
@@ -102,7 +103,7 @@ fn read(quorum: &Quorum, leading: i32) -> Result<[Stages; 2], Box<dyn Error>> {
     Ok(roles)
 }
 
-/// Adds the histograms of one exposition.
+/// Parses Prometheus text and adds its stage histograms to `stages`.
 fn parse(exposition: &str, stages: &mut Stages) {
     for line in exposition.lines() {
         let Some((name, rest)) = line.split_once(FAMILY) else {

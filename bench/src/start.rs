@@ -1,16 +1,16 @@
-//! How soon a killed node takes appends again, by the size of its log.
+//! The `start` benchmark, which measures how soon a killed node accepts appends again, by log size.
 
 use crate::disturbed::reader;
 use crate::latency::median;
-use crate::quorum::{Home, TOPIC};
-use crate::told;
+use crate::output;
+use crate::quorum::{QuorumArguments, TOPIC};
 use quorate_testbed::Voters;
 use serde::Serialize;
 use std::error::Error;
 use std::fs;
 use std::time::{Duration, Instant};
 
-/// Records of 1 KB in a batch that fills the log.
+/// The number of 1 KB records per batch when filling the log.
 const BATCH: usize = 512;
 
 #[derive(clap::Args)]
@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
 #[derive(Serialize)]
 struct Row {
     log_mb: u64,
-    /// Median and longest.
+    /// The median time from the restart to the first acknowledged append.
     seconds: f64,
     longest_s: f64,
     /// Whether the file system's caches were dropped before each start.
@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         filled = mb;
         let (mut times, mut is_cold) = (Vec::new(), true);
         for _ in 0..arguments.rounds {
-            // What was appended last is proven by then.
+            // Give the node time to verify the latest appends.
             std::thread::sleep(Duration::from_secs(2));
             voter.kill(1)?;
             is_cold &= fs::write("/proc/sys/vm/drop_caches", "3").is_ok();
@@ -71,7 +71,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             is_cold,
         };
         let Row { seconds, .. } = row;
-        told::tell(
+        output::print_line(
             arguments.json,
             format!("a log of {mb} MB: {seconds:.2} s, at most {longest_s:.2} s"),
         );
@@ -79,10 +79,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     drop(voter);
     fs::remove_dir_all(&directory)?;
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
-/// A directory of this process.
+/// Creates a directory under `parent` that is unique to this process.
 fn tempfile_in(parent: &std::path::Path) -> Result<std::path::PathBuf, Box<dyn Error>> {
     let name = format!("quorate-bench-start-{}", std::process::id());
     let directory = std::path::absolute(parent)?.join(name);

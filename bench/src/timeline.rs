@@ -1,19 +1,19 @@
-//! Commit by commit through the life of a quorum: segments end, the leader hands over, the next one
-//! is killed.
+//! The `timeline` benchmark, which records every commit across segment rolls, a leadership transfer
+//! and a leader kill.
 //!
-//! A client at each voter commits one record after the other, or is refused as long as another
-//! voter leads. The first commit of a new leader counts from the last one of its predecessor: that
-//! is how long clients had none.
+//! Each voter has a client that produces continuously and is rejected unless its voter is the
+//! leader. A new leader's first commit is timed from the old leader's last commit, so its latency
+//! is the outage that clients saw.
 
 use crate::failover::writers::{Commit, Writers};
-use crate::quorum::{Home, Quorum, Setup};
+use crate::quorum::{Quorum, QuorumArguments, Setup};
 use rustix::process::Signal;
 use serde::Serialize;
 use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Segments as small as they may be, and records that fill one in a few seconds.
+/// The setting for the minimum segment size, so that the load fills a segment in a few seconds.
 const SETTING: &str = "metadata.log.segment.bytes=8388608";
 const RECORD_BYTES: usize = 4096;
 
@@ -24,13 +24,13 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 6.0)]
     seconds: f64,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON object with every commit
     #[arg(long)]
     json: bool,
 }
 
-/// All that happened, in ms from the first commit on.
+/// All commits and events of a run, timed in milliseconds since the first commit.
 #[derive(Debug, Default, Serialize)]
 struct Timeline {
     commits: Vec<Point>,
@@ -50,22 +50,22 @@ struct Event {
     what: &'static str,
 }
 
-/// Lets it happen and prints it.
+/// Runs the scenario and prints its timeline.
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let settings = [SETTING.to_owned()];
     let mut quorum = Quorum::start(&Setup {
         settings: &settings,
         ..arguments.home.setup()
     })?;
-    let leader = quorum.wait_until_whole()?;
+    let leader = quorum.wait_until_stable()?;
     let writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
     let seconds = Duration::from_secs_f64(arguments.seconds);
     thread::sleep(seconds);
     let handed_over = Instant::now();
-    quorum.order_transfer(leader)?;
+    quorum.start_transfer(leader)?;
     thread::sleep(seconds / 2);
     quorum.repair(leader)?;
-    let next = quorum.wait_until_whole()?;
+    let next = quorum.wait_until_stable()?;
     let killed = Instant::now();
     quorum.signal(next, Signal::KILL)?;
     thread::sleep(seconds / 2);
@@ -132,7 +132,7 @@ impl Timeline {
     }
 }
 
-/// Rounded to a hundredth.
+/// Converts `duration` to milliseconds, rounded to two decimals.
 fn ms(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e5).round() / 100.0
 }

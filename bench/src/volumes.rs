@@ -1,23 +1,24 @@
-//! Systems as users deploy them: each node on a volume of its own, and a network between the nodes.
+//! The `volumes` benchmark, which models a real deployment with one volume per node and network
+//! delay between the nodes.
 //!
-//! The systems run one after the other. `disks` has the volumes.
+//! The systems run one after another. `disks` provides the volumes.
 
 pub(crate) mod disks;
 
 use crate::commit::{Plan, bandwidth, load};
-use crate::compare::peers::apart;
-use crate::entrant::{Entrant, Load};
+use crate::compare::peers::on_volumes;
+use crate::deployment::{Deployment, Load};
 use crate::latency::Latencies;
-use crate::quorum::{Home, Quorum, Setup, TOPIC};
+use crate::quorum::{Quorum, QuorumArguments, Setup, TOPIC};
 use crate::site::Site;
-use crate::{floor, told};
+use crate::{floor, output};
 use disks::{Choice, Volumes};
 use serde::Serialize;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The floor writes large records in so many groups.
+/// The number of write groups into which the baseline combines the large records in flight.
 const FLOOR_GROUPS: usize = 4;
 
 #[derive(clap::Args)]
@@ -43,7 +44,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    home: Home,
+    home: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -65,7 +66,7 @@ enum System {
     KafkaUnflushed,
 }
 
-/// Requests and traffic are those of the busiest volume.
+/// The results of one system under one load. Disk statistics refer to the busiest volume.
 #[derive(Serialize)]
 struct Row {
     system: System,
@@ -75,7 +76,7 @@ struct Row {
     commits_per_s: f64,
     mb_per_s: f64,
     requests_per_commit: Option<f64>,
-    /// Bytes written and read for each byte of the values.
+    /// The I/O amplification: disk bytes read and written per byte of record values.
     traffic: Option<f64>,
 }
 
@@ -90,27 +91,27 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             volumes: volumes.paths(),
             delay: Duration::from_micros(arguments.round_trip_us) / 2,
         };
-        let entrant = match system {
+        let deployment = match system {
             System::Floor => floor(dir, site),
             System::Quorate => quorate(arguments, &site)?,
-            System::Etcd => apart::etcd(peers, dir, &site)?,
-            System::Nats => apart::nats(peers, dir, &site)?,
-            System::Kafka => apart::kafka(peers, dir, &site, Some("1"))?,
-            System::KafkaUnflushed => apart::kafka(peers, dir, &site, None)?,
+            System::Etcd => on_volumes::etcd(peers, dir, &site)?,
+            System::Nats => on_volumes::nats(peers, dir, &site)?,
+            System::Kafka => on_volumes::kafka(peers, dir, &site, Some("1"))?,
+            System::KafkaUnflushed => on_volumes::kafka(peers, dir, &site, None)?,
         };
         for &load in &arguments.loads {
-            let row = measure((system, &entrant), load, seconds, &volumes);
+            let row = measure((system, &deployment), load, seconds, &volumes);
             if let Some(row) = row.map_err(|error| format!("{system:?}, {load:?}: {error}"))? {
-                told::tell(arguments.json, row.text());
+                output::print_line(arguments.json, row.text());
                 rows.push(row);
             }
         }
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 fn measure(
-    (system, entrant): (System, &Entrant),
+    (system, deployment): (System, &Deployment),
     load: Load,
     seconds: f64,
     volumes: &Volumes,
@@ -118,10 +119,10 @@ fn measure(
     // The floor fills new files for each run. It needs no warm-up, and its counts mean nothing.
     let is_server = !matches!(system, System::Floor);
     if is_server {
-        (entrant.run)(load, seconds / 4.0)?;
+        (deployment.run)(load, seconds / 4.0)?;
     }
     let before = volumes.traffic()?;
-    let Some(latencies) = (entrant.run)(load, seconds)? else {
+    let Some(latencies) = (deployment.run)(load, seconds)? else {
         return Ok(None);
     };
     let (mut requests, mut bytes) = (0.0_f64, 0.0_f64);
@@ -131,7 +132,7 @@ fn measure(
     }
     let commits = latencies.count() as f64;
     let values = commits * load.plan(seconds).record_size as f64;
-    // librdkafka's batches have a warm-up inside their run.
+    // The batched load includes its own warm-up, which would distort the disk counts.
     let is_counted = is_server && load != Load::Batched;
     Ok(Some(Row {
         system,
@@ -145,7 +146,7 @@ fn measure(
     }))
 }
 
-fn floor(dir: &Path, site: Site) -> Entrant {
+fn floor(dir: &Path, site: Site) -> Deployment {
     let dir = dir.to_owned();
     let run = move |load: Load, seconds| match load {
         Load::Lone => floor::measure_at(&dir, &site, seconds).map(Some),
@@ -163,13 +164,13 @@ fn floor(dir: &Path, site: Site) -> Entrant {
         }
         Load::Small | Load::Batched => Ok(None),
     };
-    Entrant {
+    Deployment {
         run: Box::new(run),
         _nodes: Box::new(()),
     }
 }
 
-fn quorate(arguments: &Arguments, site: &Site) -> Result<Entrant, Box<dyn Error>> {
+fn quorate(arguments: &Arguments, site: &Site) -> Result<Deployment, Box<dyn Error>> {
     let is_relayed = !site.delay.is_zero();
     let quorum = Quorum::start(&Setup {
         settings: &arguments.set,
@@ -187,10 +188,10 @@ fn quorate(arguments: &Arguments, site: &Site) -> Result<Entrant, Box<dyn Error>
     quorum.change(&["policy", "--set=cleanup.policy=delete", retention])?;
     let (leader, servers) = (quorum.leader()?, quorum.servers());
     let run = move |load: Load, seconds| match load {
-        Load::Batched => apart::batched(&servers, TOPIC, &load.plan(seconds)).map(Some),
+        Load::Batched => on_volumes::batched(&servers, TOPIC, &load.plan(seconds)).map(Some),
         _ => load::run(&leader, &load.plan(seconds)).map(Some),
     };
-    Ok(Entrant {
+    Ok(Deployment {
         run: Box::new(run),
         _nodes: Box::new(quorum),
     })

@@ -1,14 +1,14 @@
-//! What the operations of one commit cost by themselves, on bare rings: the log's two writes and a
-//! flush, and what else could make a record durable. For one log, and for three that share the
-//! disk, as voters on one machine do.
+//! The `writes` benchmark, which times several I/O patterns for making one commit durable on a bare
+//! ring. By default it measures one log, and three logs that share a disk.
 //!
-//! Not every way would do for the log: without a mark recovery cannot tell torn from corrupt, and
-//! the mark of the last group has to outlive the write of the next.
+//! The log writes the data and a *mark* (the checksums of the write group), then flushes. Not every
+//! alternative would be safe: without a mark, recovery cannot tell a torn write from corruption,
+//! and the previous group's mark must survive the next write.
 
 use crate::bare_ring::{BareRing, DATA, FLUSH, MARK};
 use crate::latency::Latencies;
 use crate::log::zeroed;
-use crate::told;
+use crate::output;
 use quorate_ring::{AlignedBuf, Ring, RingConfig};
 use serde::Serialize;
 use std::error::Error;
@@ -22,7 +22,7 @@ use std::time::Instant;
 const FILE_BYTES: u64 = 64 << 20;
 const BLOCK: usize = 4096;
 const WINDOW: usize = 4 * BLOCK;
-/// Commits before it is the next way's turn.
+/// The number of commits measured before switching to the next I/O pattern.
 const TURN: usize = 100;
 
 #[derive(clap::Args)]
@@ -41,18 +41,20 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// By which operations a commit of less than a block becomes durable.
+/// An I/O pattern that makes a commit smaller than one block durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Way {
-    /// As the log does it.
+    /// Separate writes for the data and its checksum mark, followed by fdatasync, as in the real
+    /// log.
     ApartThenFlush,
     TogetherThenFlush,
     AloneThenFlush,
     TogetherDsync,
     AloneDsync,
     ApartDsync,
-    /// From the last block to a mark at the end of a window. Data never replaces that mark.
+    /// One write from the current block to a checksum mark at the end of a 16 KiB window, followed
+    /// by fdatasync. Data never overwrites that mark.
     WindowThenFlush,
     WindowDsync,
 }
@@ -83,7 +85,7 @@ impl fmt::Display for Way {
     }
 }
 
-/// Times in microseconds.
+/// The latency of one I/O pattern with a given number of concurrent logs.
 #[derive(Debug, Serialize)]
 struct Row {
     logs: usize,
@@ -109,33 +111,34 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
                 p99_us: latencies.quantile_us(0.99),
             };
             let (p50, p99) = (row.p50_us, row.p99_us);
-            told::tell(
+            output::print_line(
                 arguments.json,
                 format!("{logs} at once, {way:50} p50 {p50:6.1} us, p99 {p99:7.1} us"),
             );
             rows.push(row);
         }
     }
-    told::finish(arguments.json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
-/// Latencies by way, of all logs together, which go from one way to the next together.
+/// Returns the latencies of each I/O pattern, merged over `logs` threads that switch patterns in
+/// lockstep.
 fn measure(logs: usize, rounds: usize, dir: &Path) -> Result<Vec<Latencies>, Box<dyn Error>> {
     let together = Barrier::new(logs);
     let one = |log: usize| -> Result<Vec<Latencies>, String> {
         let name = format!("quorate-bench-writes-{}-{log}.tmp", std::process::id());
-        let mut disk = Disk::open(&dir.join(name)).map_err(|error| error.to_string())?;
         let mut latencies: Vec<_> = WAYS.iter().map(|_| Latencies::new()).collect();
-        for _ in 0..rounds {
-            for (way, latencies) in WAYS.into_iter().zip(&mut latencies) {
-                together.wait();
-                for _ in 0..TURN {
-                    let start = Instant::now();
-                    disk.commit(way).map_err(|error| error.to_string())?;
-                    latencies.record(start.elapsed());
-                }
+        let disk = Disk::open(&dir.join(name));
+        in_lockstep(&together, rounds * WAYS.len(), disk, |disk, step| {
+            let index = step % WAYS.len();
+            for _ in 0..TURN {
+                let start = Instant::now();
+                disk.commit(WAYS[index])?;
+                latencies[index].record(start.elapsed());
             }
-        }
+            Ok(())
+        })
+        .map_err(|error| error.to_string())?;
         Ok(latencies)
     };
     let mut all: Vec<_> = WAYS.iter().map(|_| Latencies::new()).collect();
@@ -151,7 +154,23 @@ fn measure(logs: usize, rounds: usize, dir: &Path) -> Result<Vec<Latencies>, Box
     })
 }
 
-/// A file of zeros and a ring.
+/// Runs `steps` steps on `state`, and meets the other threads at `barrier` before each one.
+///
+/// A thread that has failed keeps arriving at the barrier, because the others would wait forever.
+fn in_lockstep<S, E>(
+    barrier: &Barrier,
+    steps: usize,
+    mut state: Result<S, E>,
+    mut run: impl FnMut(&mut S, usize) -> Result<(), E>,
+) -> Result<S, E> {
+    for step in 0..steps {
+        barrier.wait();
+        state = state.and_then(|mut state| run(&mut state, step).map(|()| state));
+    }
+    state
+}
+
+/// A zero-filled file and the ring that writes to it.
 struct Disk {
     bare: BareRing,
     file: Arc<OwnedFd>,
@@ -210,5 +229,25 @@ impl Disk {
         }
         self.bare.ring.fdatasync(&self.file, FLUSH);
         self.bare.wait_for(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_testbed::wait_for;
+
+    #[test]
+    fn a_log_that_fails_does_not_block_the_others() {
+        static BARRIER: Barrier = Barrier::new(3);
+        let count_to_five = |count: &mut u32, _| {
+            *count += 1;
+            if *count > 5 { Err("write") } else { Ok(()) }
+        };
+        let threads = [Ok(0), Ok(4), Err("open")]
+            .map(|state| thread::spawn(move || in_lockstep(&BARRIER, 5, state, count_to_five)));
+        wait_for("the healthy log", || threads[0].is_finished().then_some(()));
+        let results = threads.map(|thread| thread.join().unwrap());
+        assert_eq!(results, [Ok(5), Err("write"), Err("open")]);
     }
 }

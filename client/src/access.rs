@@ -1,7 +1,7 @@
-//! Reads and changes the files of users and rules that each node has, for administrators.
+//! Administrative requests that read and change each node's files of users and ACL rules.
 //!
-//! A node responds to a change when it is written. Release 0.2.0 responds before that, so whoever
-//! asks also looks until the change is there.
+//! A node normally responds once a change is written. Release 0.2.0 responds earlier, so the caller
+//! also polls until the change is visible.
 
 use crate::blocking_client::BlockingClient;
 use quorate_properties::text_of;
@@ -18,34 +18,35 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::time::Duration;
 use std::{io, thread};
 
-/// How long a node may take for each response.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// Timeout for each response.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How often and how soon it is asked whether it has written its file.
-const LOOKS: usize = 40;
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum number of polls while waiting for a node to write a change.
+const POLLS_MAX: usize = 40;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Any of them, in a filter of Kafka's protocol.
+/// The wildcard value in Kafka's ACL filters.
 const ANY: i8 = 1;
 
-/// What a node has, one entry a line.
+/// The users or ACL rules that a node reported.
 pub struct Listed {
-    /// For people.
+    /// One human-readable line per entry.
     pub lines: Vec<String>,
-    /// What is looked for: the rules, or the names of users.
+    /// The rules or user names that `contains` searches.
     keys: Vec<String>,
-    /// How often the password of each user was hashed.
+    /// The user name and SCRAM iteration count of each credential.
     iterations: Vec<(String, i32)>,
 }
 
 impl Listed {
-    /// Whether it has this rule, or a user of this name.
+    /// Returns whether the list contains this rule or user name.
     #[must_use]
     pub fn contains(&self, key: &String) -> bool {
         self.keys.contains(key)
     }
 
-    /// Whether the password of a user was hashed so often. It tells a new one from the old one.
+    /// Returns whether `user` has a credential with this SCRAM iteration count. The count
+    /// distinguishes a new password from the old one.
     #[must_use]
     pub fn has_hashed(&self, user: &str, iterations: i32) -> bool {
         let mut all = self.iterations.iter();
@@ -53,20 +54,20 @@ impl Listed {
     }
 }
 
-/// A user as one line.
+/// Formats a user name and its SCRAM mechanisms as one line.
 #[must_use]
 pub fn listed_user(name: &str, hashes: impl Iterator<Item = Hash>) -> String {
     let mechanisms: Vec<&str> = hashes.map(Hash::mechanism).collect();
     format!("{name}   {}", mechanisms.join(", "))
 }
 
-/// Asks for all users.
+/// Builds a request that lists all users.
 #[must_use]
 pub fn list_users() -> ApiRequest {
     DescribeUserScramCredentialsRequest::default().into()
 }
 
-/// Asks for all rules.
+/// Builds a request that lists all ACL rules.
 #[must_use]
 pub fn list_rules() -> ApiRequest {
     DescribeAclsRequest {
@@ -79,7 +80,7 @@ pub fn list_rules() -> ApiRequest {
     .into()
 }
 
-/// What only this rule matches.
+/// Builds a deletion filter that matches only `rule`.
 #[must_use]
 pub fn exactly(rule: &AclCreation) -> DeleteAclsFilter {
     DeleteAclsFilter {
@@ -93,10 +94,10 @@ pub fn exactly(rule: &AclCreation) -> DeleteAclsFilter {
     }
 }
 
-/// A node's users or rules.
+/// Extracts the users or ACL rules from a response.
 ///
 /// # Errors
-/// The reason why it does not say them.
+/// Fails if the response reports an error or has unexpected content.
 pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
     let check = |error: ErrorCode, message: Option<String>| match error.is_none() {
         true => Ok(()),
@@ -153,7 +154,7 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
     }
 }
 
-/// Why a node did not take a change.
+/// Returns the first error in the response to a change, if any.
 fn refusal(response: &ApiResponse) -> Option<SecurityError> {
     let first = match response {
         ApiResponse::AlterUserScramCredentials(response) => {
@@ -178,10 +179,10 @@ fn failure(error: ErrorCode, message: &Option<String>) -> Option<String> {
     (!error.is_none()).then(words)
 }
 
-/// Asks one node.
+/// Sends one request over a new connection and returns the response.
 ///
 /// # Errors
-/// It does not respond.
+/// Fails if the node does not respond.
 pub fn ask(
     address: &(String, u16),
     request: &ApiRequest,
@@ -190,11 +191,11 @@ pub fn ask(
     open(address, security)?.ask(request).map_err(no_response)
 }
 
-/// Checks that node `id` of this cluster and history is the one at `address`. Release 0.2.0 names
-/// only its cluster.
+/// Checks that the node at `address` has the expected node id, cluster id and log history. Release
+/// 0.2.0 reports only its cluster id.
 ///
 /// # Errors
-/// It does not respond, or it is another node.
+/// Fails if the node does not respond or is a different node.
 #[doc(hidden)]
 pub fn check_node(
     address: &(String, u16),
@@ -227,12 +228,12 @@ fn open(
     (host, port): &(String, u16),
     security: &ClientSecurity,
 ) -> Result<BlockingClient, SecurityError> {
-    BlockingClient::connect(host, *port, "quorate", PATIENCE, security).map_err(no_response)
+    BlockingClient::connect(host, *port, "quorate", TIMEOUT, security).map_err(no_response)
 }
 
 fn no_response(error: io::Error) -> SecurityError {
     SecurityError::new(match error.kind() {
-        io::ErrorKind::WouldBlock => format!("it does not respond in {} s", PATIENCE.as_secs()),
+        io::ErrorKind::WouldBlock => format!("it does not respond in {} s", TIMEOUT.as_secs()),
         io::ErrorKind::UnexpectedEof => {
             format!("{error}. The node may be locked, or this port needs other settings")
         }
@@ -240,10 +241,10 @@ fn no_response(error: io::Error) -> SecurityError {
     })
 }
 
-/// The texts of a node's users and rules. A file that the node does not have is `None`.
+/// Downloads a node's users file and ACL file, in that order. A missing file is `None`.
 ///
 /// # Errors
-/// It does not respond, or refuses.
+/// Fails if the node does not respond or rejects the request.
 #[doc(hidden)]
 pub fn fetch_files(
     address: &(String, u16),
@@ -267,10 +268,10 @@ pub fn fetch_files(
     Ok([files.users, files.rules].map(|file| file.as_deref().map(text_of)))
 }
 
-/// Has a node change its file, and waits until it counts.
+/// Sends a change to one node, then polls with `list` until `is_done` accepts the result.
 ///
 /// # Errors
-/// It refuses, or does not do it.
+/// Fails if the node rejects the change or does not apply it in time.
 pub fn change_node(
     address: &(String, u16),
     security: &ClientSecurity,
@@ -278,18 +279,18 @@ pub fn change_node(
     list: &ApiRequest,
     is_done: impl Fn(&Listed) -> bool,
 ) -> Result<(), SecurityError> {
-    // The change may take this user's password or rights. So one login serves all requests.
+    // The change may revoke this user's password or permissions, so all requests share one login.
     let mut client = open(address, security)?;
     if let Some(refusal) = refusal(&client.ask(request).map_err(no_response)?) {
         return Err(refusal);
     }
-    #[allow(clippy::disallowed_methods)] // a caller that may wait
-    for _ in 0..LOOKS {
+    #[allow(clippy::disallowed_methods)] // the caller may block
+    for _ in 0..POLLS_MAX {
         let known = listed(client.ask(list).map_err(no_response)?);
         if known.ok().is_none_or(|known| is_done(&known)) {
             return Ok(());
         }
-        thread::sleep(LOOK_INTERVAL);
+        thread::sleep(POLL_INTERVAL);
     }
     Err(SecurityError::new(
         "it did not write the change. Its log says why",

@@ -1,16 +1,21 @@
-//! The async client: finds the leader, follows it through failovers, and speaks to it.
+//! The async client, which finds the leader and follows it through failovers.
 //!
-//! One client is for one topic. Its calls with `&mut self` use one connection at a time.
+//! A client serves one topic and has two request paths. Methods that take `&mut self` use the
+//! client's own `Session`, inside the retry loop of `at_leader!`. Appends and key reads take
+//! `&self` and go through a background task that clones share (`pipeline`).
+//!
+//! A session is taken out of the client for each attempt and put back only on success. A failed or
+//! cancelled call therefore never leaves a half-used connection behind.
 
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::lookup::Lookups;
 use crate::outcomes::{FetchResult, OffsetSpec, ProduceAck};
 use crate::producer::{Producer, numbers_for};
+use crate::retry::Retry;
 use crate::search::Search;
 use crate::session::Session;
 use crate::transport::Dialer;
-use crate::tries::Tries;
 use bytes::Bytes;
 use pipeline::Pipelines;
 use quorate_raft::{NodeId, Offset};
@@ -23,20 +28,20 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How a client behaves.
+/// The topic, timeouts and other settings of a [`Client`].
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
-    /// Name in every request, for the server's logs.
+    /// The client id sent with every request, for the server's logs.
     pub client_id: String,
-    /// Topic of the quorum's log. If it is empty, the client asks a client listener for the name.
-    /// It takes the default name if the server names no topic or several.
+    /// The topic name of the quorum's log. If empty, the client asks a client listener for it, and
+    /// falls back to the default unless the server reports exactly one topic.
     pub topic: String,
-    /// How long one call may take, all its tries included.
+    /// Total time limit of one call, including retries.
     pub deadline: Duration,
-    /// How long a server may take to accept a connection, or to respond (beyond a Fetch's wait).
-    /// Shorter when `deadline` is near.
+    /// Timeout for connecting and for each response, in addition to a Fetch's wait time. It is
+    /// shortened when `deadline` is near.
     pub answer_timeout: Duration,
-    /// Batches that [`Client::produce_many`] keeps in flight.
+    /// Maximum number of batches that [`Client::produce_many`] keeps in flight.
     pub batches_in_flight_max: usize,
 }
 
@@ -52,19 +57,20 @@ impl Default for ClientOptions {
     }
 }
 
-/// A client of the quorum.
+/// An async client that sends requests to the quorum's current leader.
 ///
-/// Many tasks can use the calls with `&self` at once, also through clones. These calls share one
-/// connection for writes and one for reads. A clone opens its own one for calls with `&mut self`.
+/// Methods that take `&self` can be called concurrently, also through clones. They share one
+/// connection for writes and one for reads. Each clone opens its own connection for methods that
+/// take `&mut self`.
 pub struct Client {
     kind: ListenerKind,
     options: ClientOptions,
     bootstrap: Vec<Address>,
-    /// Nodes that servers told of.
+    /// Node addresses learned from server responses.
     known: Vec<Address>,
-    /// The client stays with the log that it has found first.
+    /// Identity of the first log found, used to reject nodes of other quorums.
     log: leader::LogId,
-    /// Whom to ask first; moves on when one does not help.
+    /// Index of the address that the next leader search tries first.
     next_candidate: usize,
     dialer: Dialer,
     session: Option<Session>,
@@ -91,7 +97,7 @@ impl Clone for Client {
     }
 }
 
-/// The settings of a client that is not connected yet. [`Client::builder`] makes it.
+/// A builder for a [`Client`], created by [`Client::builder`].
 #[must_use]
 pub struct ClientBuilder {
     bootstrap: Vec<(String, u16)>,
@@ -107,12 +113,12 @@ impl ClientBuilder {
         Self { options, ..self }
     }
 
-    /// Has the client encrypt its connections, or log in.
+    /// Sets the TLS and SASL configuration.
     pub fn security(self, security: ClientSecurity) -> Self {
         Self { security, ..self }
     }
 
-    /// Has `search` show how the client looks for a leader.
+    /// Sets a handle through which the caller can observe leader discovery.
     pub fn search(self, search: Search) -> Self {
         Self { search, ..self }
     }
@@ -120,20 +126,20 @@ impl ClientBuilder {
     /// Connects to the leader.
     ///
     /// # Errors
-    /// If no leader is found before the deadline, or the servers refuse the client.
+    /// Fails if no leader is found before the deadline, or the servers refuse the client.
     pub async fn connect(self) -> Result<Client, ClientError> {
         Client::open(self).await
     }
 }
 
-/// Does `$work` with a session at the leader, again and again while it fails with what passes.
+/// Runs `$work` on a session with the leader, retrying transient errors until the deadline.
 ///
-/// This is no function: the compiler does not see that a future is `Send` if it depends on an async
-/// closure.
+/// This is a macro because the compiler cannot prove that a future is `Send` if it depends on an
+/// async closure.
 macro_rules! at_leader {
     ($client:expr, |$session:ident| $work:expr) => {{
         let client: &mut Client = $client;
-        let mut tries = Tries::new(client.options.deadline);
+        let mut tries = Retry::new(client.options.deadline);
         loop {
             let limit = tries.limit(client.options.answer_timeout);
             let done = match client.take_session(limit).await {
@@ -144,14 +150,14 @@ macro_rules! at_leader {
                 }
                 Err(error) => Err(error),
             };
-            if let Some(done) = tries.judge(done).await {
+            if let Some(done) = tries.finish_or_back_off(done).await {
                 break done;
             }
         }
     }};
 }
 
-// The macro stands before it.
+// These modules use the macro, so they must be declared after it.
 pub(crate) mod access;
 mod backup;
 mod discovery;
@@ -165,12 +171,12 @@ mod voters;
 pub(crate) mod watch;
 
 impl Client {
-    /// A client with default options, connected to the leader.
+    /// Connects to the leader with default options.
     ///
-    /// `kind` is that of the listeners which `bootstrap` names.
+    /// `kind` says whether the `bootstrap` addresses are client or controller listeners.
     ///
     /// # Errors
-    /// If no leader is found before the deadline.
+    /// Fails if no leader is found before the deadline.
     pub async fn connect(
         bootstrap: &[(String, u16)],
         kind: ListenerKind,
@@ -178,7 +184,7 @@ impl Client {
         Self::builder(bootstrap, kind).connect().await
     }
 
-    /// Prepares a client with other options than the default ones, or with encryption and a login.
+    /// Returns a builder for a client with custom options, TLS or authentication.
     pub fn builder(bootstrap: &[(String, u16)], kind: ListenerKind) -> ClientBuilder {
         ClientBuilder {
             bootstrap: bootstrap.to_vec(),
@@ -224,13 +230,13 @@ impl Client {
         Ok(client)
     }
 
-    /// The name of the topic of the log.
+    /// Returns the log's topic name.
     #[must_use]
     pub fn topic(&self) -> &str {
         &self.options.topic
     }
 
-    /// The leader that the client is connected to, if it is at the moment.
+    /// Returns the leader's address, or `None` if the client is not currently connected.
     #[must_use]
     pub fn leader_address(&self) -> Option<&Address> {
         self.session
@@ -241,7 +247,7 @@ impl Client {
     /// Appends a record batch exactly once; returns when it is committed.
     ///
     /// # Errors
-    /// If the leader refuses the batch, or no leader takes it before the deadline.
+    /// Fails if the leader refuses the batch, or no leader takes it before the deadline.
     pub async fn produce(&mut self, batch: Bytes) -> Result<ProduceAck, ClientError> {
         let mut base_offset = Offset(-1);
         self.produce_many(&[batch], |_, ack| base_offset = ack.base_offset)
@@ -249,15 +255,15 @@ impl Client {
         Ok(ProduceAck { base_offset })
     }
 
-    /// Appends record batches, several in flight on one connection. `on_ack` hears of each batch
-    /// that is committed, by its index.
+    /// Appends record batches, pipelined on one connection. Calls `on_ack` with the index of each
+    /// batch as it commits.
     ///
-    /// Each batch is stored once, also across failures. With up to five batches in flight they keep
-    /// their order. With more, the order may differ after a failure.
+    /// Each batch is stored once, even across failures. Order is preserved with up to five batches
+    /// in flight. With more, a failure may reorder them.
     ///
     /// # Errors
-    /// If the leader refuses a batch, or no leader takes it before the deadline, which counts from
-    /// the last acknowledgement. A denied retry gives `GaveUp`: the first attempt may be committed.
+    /// Fails if the leader rejects a batch, or a whole deadline passes without an acknowledgement.
+    /// A denied retry returns `GaveUp`, because the first attempt may have committed.
     pub async fn produce_many(
         &mut self,
         batches: &[Bytes],
@@ -277,7 +283,7 @@ impl Client {
                 may_be_stored |= done.as_ref().is_err_and(ClientError::is_retriable);
                 done
             });
-            // A call that got something done may begin anew: the deadline is for standing still.
+            // The deadline limits time without progress, so progress restarts it.
             match outcome {
                 Err(ClientError::GaveUp { .. }) if open.len() < open_before => {}
                 Err(error) if may_be_stored && error.is_denial() => {
@@ -290,11 +296,12 @@ impl Client {
         Ok(())
     }
 
-    /// Reads committed records from `from` on. Waits up to `max_wait_ms` for the first one.
+    /// Reads committed records starting at offset `from`, waiting up to `max_wait_ms` for the first
+    /// one.
     ///
     /// # Errors
-    /// `Server` with `OFFSET_OUT_OF_RANGE` if the log has no such offset; otherwise if no leader
-    /// responds before the deadline.
+    /// Returns `Server` with `OFFSET_OUT_OF_RANGE` if the log has no such offset. Also fails if no
+    /// leader responds before the deadline.
     pub async fn fetch(
         &mut self,
         from: Offset,
@@ -311,46 +318,47 @@ impl Client {
         fetched.map(|(fetched, _)| fetched)
     }
 
-    /// The first or the next offset of the log.
+    /// Returns the log offset that `spec` selects.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     pub async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Offset, ClientError> {
         self.must_be(ListenerKind::Client, ApiKey::ListOffsets)?;
         at_leader!(self, |session| session.list_offsets(spec))
     }
 
-    /// State of the quorum, as its leader sees it. The response has the log's one partition.
+    /// Returns the leader's raw DescribeQuorum response, which contains one partition.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, ClientError> {
         at_leader!(self, |session| session.describe_quorum())
     }
 
-    /// The nodes of the cluster, with their listeners of this client's kind.
+    /// Returns the cluster's nodes and their addresses for this client's listener kind.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     pub async fn describe_cluster(&mut self) -> Result<DescribeClusterResponse, ClientError> {
         let kind = self.kind;
         at_leader!(self, |session| session.describe_cluster(kind))
     }
 
-    /// Has the leader end its epoch in favour of `successor`. Returns when it has resigned, which
-    /// it does when the successor has everything. Only controller listeners take it.
+    /// Asks the leader to transfer leadership to `successor`. Returns once the successor has caught
+    /// up and the leader has resigned. Requires a controller listener.
     ///
     /// # Errors
-    /// `Server` with `INVALID_VOTER_KEY` if that is no voter, with `PREFERRED_LEADER_NOT_AVAILABLE`
-    /// if it does not catch up; otherwise if no leader responds before the deadline.
+    /// Returns `Server` with `INVALID_VOTER_KEY` if the successor is not a voter, or with
+    /// `PREFERRED_LEADER_NOT_AVAILABLE` if it does not catch up. Also fails if no leader responds
+    /// before the deadline.
     pub async fn end_epoch(&mut self, successor: NodeId) -> Result<(), ClientError> {
         at_leader!(self, |session| session.end_epoch(successor))
     }
 
-    /// Goes on at the controller listeners of the same cluster.
+    /// Switches this client to the controller listeners of the same cluster.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     #[doc(hidden)]
     pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
         if self.kind == ListenerKind::Client {
@@ -376,8 +384,8 @@ impl Client {
         }
     }
 
-    /// The session for one try. It is given back only if nothing goes wrong on it; a caller that is
-    /// cancelled drops it, and its connection with it.
+    /// Takes the cached session for one attempt, or connects to the leader. The session is put back
+    /// only on success, so cancelling the caller closes the connection.
     async fn take_session(&mut self, limit: Duration) -> Result<Session, ClientError> {
         let kept = self
             .session
@@ -397,7 +405,7 @@ impl Client {
     fn keep_session(&mut self, session: Session, failure: Option<&ClientError>) {
         if let Some(error) = failure {
             self.search.on_failure(error);
-            // Whoever named this leader may be wrong, and say so again.
+            // Ask a different node next, because the last one may keep reporting a stale leader.
             let named_by = session.successor.named_by.as_ref();
             let knows = self
                 .candidates()

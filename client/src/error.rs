@@ -1,5 +1,4 @@
-//! What can go wrong for a client, told so that a person knows where to look: which address, which
-//! API, which error of which name.
+//! Client errors, which identify the server, API and error code involved.
 
 use crate::outbound::{OutboundError, UnsupportedVersion};
 use quorate_raft::ErrorCode;
@@ -7,7 +6,7 @@ use quorate_wire::ApiKey;
 use std::time::Duration;
 use std::{fmt, io};
 
-/// Host and port, as configured or as a server told.
+/// A server's host and port.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Address {
     /// Host name or address, without brackets.
@@ -26,99 +25,99 @@ impl fmt::Display for Address {
     }
 }
 
-/// Why a client could not do what it was asked.
+/// An error returned by a client call.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// There is no address to begin with.
+    /// The list of bootstrap addresses is empty.
     #[error("no bootstrap server is given. Name at least one as host:port")]
     NoBootstrap,
-    /// The kernel refuses what the client's loop needs.
+    /// The async runtime could not be started, or has shut down.
     #[error("cannot start the client's I/O loop: {0}")]
     Runtime(io::Error),
-    /// Nobody responds there.
+    /// A connection could not be established.
     #[error("cannot connect to {address}: {error}")]
     Connect {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// Why.
+        /// The underlying error.
         error: io::Error,
     },
     /// The connection broke.
     #[error("lost the connection to {address}: {error}")]
     Disconnected {
-        /// To whom.
+        /// The server's address.
         address: Address,
-        /// Why.
+        /// The underlying error.
         error: io::Error,
     },
-    /// No response in time.
+    /// The server did not respond in time.
     #[error("{address} did not respond within {:?}", in_ms(limit))]
     Timeout {
-        /// Who.
+        /// The server's address.
         address: Address,
-        /// How long it was waited.
+        /// The timeout that expired.
         limit: Duration,
     },
-    /// The server's bytes are not Kafka's protocol.
+    /// The server violated the Kafka protocol or rejected the handshake.
     #[error("{}", protocol_fault(address, error))]
     Protocol {
-        /// Who.
+        /// The server's address.
         address: Address,
-        /// What is wrong.
+        /// The underlying protocol error.
         error: OutboundError,
     },
-    /// The server cannot be asked this.
+    /// The server does not support the request.
     #[error("{address}: {error}")]
     Unsupported {
-        /// Who.
+        /// The server's address.
         address: Address,
-        /// Why.
+        /// Details of the version mismatch.
         error: UnsupportedVersion,
     },
     /// The server responded with an error.
     #[error("{address} responded to {api} with {error}{}", detail(.error, .message))]
     Server {
-        /// Who.
+        /// The server's address.
         address: Address,
-        /// What was asked.
+        /// The API of the failed request.
         api: ApiKey,
-        /// The error.
+        /// The Kafka error code.
         error: ErrorCode,
-        /// The server's own words, if it gave any.
+        /// The server's error message, if any.
         message: Option<String>,
     },
-    /// The response lacks what was asked for.
+    /// The response lacks the requested data.
     #[error("the {api} response from {address} lacks the requested data")]
     Incomplete {
-        /// Who.
+        /// The server's address.
         address: Address,
-        /// What was asked.
+        /// The API of the request.
         api: ApiKey,
     },
-    /// The server knows no leader.
+    /// The server does not know of a current leader.
     #[error("{address} knows no leader")]
     NoLeader {
-        /// Who.
+        /// The server's address.
         address: Address,
     },
-    /// Controller listeners do not serve this.
+    /// The request needs a client listener, but the client uses a controller listener.
     #[error("{api} is not served on controller listeners. Connect to a client listener")]
     NotOnController {
-        /// What was to be asked.
+        /// The API of the request.
         api: ApiKey,
     },
-    /// Tried again and again, until there was no time left.
+    /// The client stopped retrying, usually because the deadline passed.
     #[error("gave up after {:?}: {last}", in_ms(after))]
     GaveUp {
-        /// How long it was tried.
+        /// The time spent on all attempts.
         after: Duration,
         /// The last failure.
         last: Box<ClientError>,
     },
 }
 
-/// Errors that pass: another node leads, or soon one will.
-const PASSING: [ErrorCode; 9] = [
+/// Transient error codes, which are worth retrying because another node leads or soon will.
+const TRANSIENT: [ErrorCode; 9] = [
     ErrorCode::NOT_ENOUGH_REPLICAS,
     ErrorCode::LEADER_NOT_AVAILABLE,
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -132,19 +131,19 @@ const PASSING: [ErrorCode; 9] = [
 ];
 
 impl ClientError {
-    /// Whether it may go well on another try, maybe with another node.
+    /// Returns whether a retry may succeed, possibly on another node.
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
-            // A certificate does not become a better one.
+            // Retrying cannot fix a rejected certificate.
             Self::Connect { error, .. } => error.kind() != io::ErrorKind::InvalidData,
             Self::Disconnected { .. } | Self::Timeout { .. } | Self::NoLeader { .. } => true,
-            Self::Server { error, .. } => PASSING.contains(error),
+            Self::Server { error, .. } => TRANSIENT.contains(error),
             _ => false,
         }
     }
 
-    /// Whether the client was refused before any leader looked at its batches.
+    /// Returns whether the client was rejected before a leader examined its batches.
     pub(crate) fn is_denial(&self) -> bool {
         match self {
             Self::Server { error, .. } => matches!(
@@ -155,7 +154,7 @@ impl ClientError {
         }
     }
 
-    /// The server that it is about, also of the last try before giving up.
+    /// Returns the address of the server involved. For `GaveUp`, uses the last attempt.
     #[must_use]
     pub fn address(&self) -> Option<&Address> {
         match self {
@@ -172,7 +171,7 @@ impl ClientError {
         }
     }
 
-    /// The server's error code, also of the last try before giving up.
+    /// Returns the server's error code, if any. For `GaveUp`, uses the last attempt.
     #[must_use]
     pub fn error_code(&self) -> Option<ErrorCode> {
         match self {

@@ -1,5 +1,5 @@
-//! How a client finds the leader: Metadata on client listeners, DescribeCluster on controllers'
-//! (KIP-919). Whoever responds names the leader and the others, which are asked when it is gone.
+//! Asks one node for the leader, using Metadata on client listeners and DescribeCluster (KIP-919)
+//! on controller listeners. The response also lists the nodes to try after a failover.
 
 use crate::error::{Address, ClientError};
 use crate::transport::Transport;
@@ -11,20 +11,20 @@ use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicReq
 use quorate_wire::{ApiKey, ListenerKind, Uuid};
 use std::time::Duration;
 
-/// What a node tells about the cluster.
+/// One node's view of the cluster.
 pub(crate) struct Cluster {
     pub(crate) log: LogId,
     pub(crate) leader_id: NodeId,
-    /// The reason why Metadata names no leader.
+    /// The partition's Metadata error, which explains a missing leader.
     error: ErrorCode,
-    /// Controller listeners do not tell it.
+    /// The leader epoch, which controller listeners do not report.
     pub(crate) epoch: Option<Epoch>,
     pub(crate) nodes: Vec<(NodeId, Address)>,
-    /// Zero on controller listeners, which do not tell it.
+    /// The topic id, or zero on controller listeners, which do not report it.
     pub(crate) topic_id: Uuid,
 }
 
-/// Tells one quorum's log from others. The ids are empty and 0 while they are not known.
+/// The identity of a quorum's log. An unknown cluster id is empty, and an unknown history id is 0.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogId {
     pub(crate) cluster: String,
@@ -41,9 +41,9 @@ impl LogId {
         }
     }
 
-    /// Refuses the node at `address` if it has another log. Otherwise takes the ids that it names.
-    /// A restored log may replace this one, but only at an address that the caller has named.
-    pub(crate) fn meet(
+    /// Checks that `found` identifies the same log, and fills in ids that were unknown. A restored
+    /// log is accepted as a replacement only at a bootstrap address (`is_named`).
+    pub(crate) fn check_and_merge(
         &mut self,
         found: &Self,
         address: &Address,
@@ -91,7 +91,7 @@ impl Cluster {
     }
 }
 
-/// Asks the node behind `transport`.
+/// Requests the connected node's view of the cluster.
 pub(crate) async fn ask(
     transport: &mut Transport,
     kind: ListenerKind,
@@ -118,8 +118,8 @@ pub(crate) async fn ask(
     }
 }
 
-/// The name of the only topic of the node behind `transport`. Controller listeners name none, and
-/// neither does a node that hides it from this user.
+/// Returns the topic name if the node reports exactly one. Returns `None` on controller listeners,
+/// or if ACLs hide the topic.
 pub(crate) async fn only_topic(
     transport: &mut Transport,
     kind: ListenerKind,
@@ -137,7 +137,7 @@ pub(crate) async fn only_topic(
     Ok(only.and_then(|[topic]| topic.name))
 }
 
-/// A DescribeCluster request for the endpoints of this kind of listener.
+/// Builds a DescribeCluster request for endpoints of the given listener kind.
 pub(crate) fn cluster_request(kind: ListenerKind) -> DescribeClusterRequest {
     let endpoint_type = match kind {
         ListenerKind::Client => ENDPOINT_TYPE_BROKER,
@@ -170,7 +170,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     check(address, api, response.error_code, None)?;
     let topic = response.topics.first().ok_or_else(incomplete)?;
     let (leader_id, error) = if topic.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-        // Administrators need no rights on the topic. The leader is the controller, too.
+        // Administrators need no topic permission, because the leader is also the controller.
         (response.controller_id, ErrorCode::NONE)
     } else {
         check(address, api, topic.error_code, None)?;

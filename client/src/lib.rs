@@ -9,24 +9,25 @@
 //!
 //! # Keys
 //!
-//! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::watch`] keep a state by key.
-//! [`Write::only_if`] gives compare-and-set and fencing. The quorum needs `conditions=on`.
+//! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::watch`] use the log as a
+//! key-value store. [`Write::only_if`] provides compare-and-set and fencing. The quorum must have
+//! the setting `conditions=on`.
 //!
-//! # Encryption and logins
+//! # TLS and authentication
 //!
-//! Give [`ClientSecurity::from_file`] the settings of a Kafka client, and pass the result to
+//! Load a Kafka client properties file with [`ClientSecurity::from_file`], and pass the result to
 //! [`ClientBuilder::security`].
 //!
-//! # Loops
+//! # Runtimes
 //!
-//! A client runs on every tokio loop with I/O and time enabled, and on tokio-uring. It is `Send`:
-//! it may be spawned, and may move between threads. A program without a loop takes [`run`].
+//! The client works on any tokio runtime with I/O and timers enabled, and on tokio-uring. It is
+//! `Send`, so it can be used in spawned tasks. Applications without a runtime can use [`run()`].
 //!
 //! # Failures
 //!
-//! A call tries again, also with other nodes, until [`ClientOptions::deadline`]. The log stores an
-//! append once, however often it is sent. An append that reaches its deadline may be committed or
-//! not. Every call may be cancelled. A cancelled append may still be committed.
+//! Calls are retried, on other nodes if necessary, until [`ClientOptions::deadline`]. Retries never
+//! duplicate an append. Every call can be cancelled, but an append that is cancelled or times out
+//! may still commit.
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "access")]
@@ -47,13 +48,15 @@ mod producer;
 mod quorum_info;
 mod records;
 mod released;
+mod retry;
 mod run;
 mod search;
 mod session;
 mod stream;
 mod successor;
+#[cfg(test)]
+mod tests;
 mod transport;
-mod tries;
 
 pub use bytes::Bytes;
 #[doc(hidden)]
@@ -78,7 +81,22 @@ pub use released::describe_client;
 pub use run::run;
 pub use search::Search;
 
-/// The Rust programs of the README compile.
+/// Kafka protocol types that appear in the client's results and errors.
+pub mod protocol {
+    pub use quorate_format::Codec;
+    pub use quorate_wire::apis::ServedApi;
+    pub use quorate_wire::describe_groups::{DescribedGroup, DescribedMember};
+    pub use quorate_wire::frame::FrameError;
+    pub use quorate_wire::offset_fetch::OffsetFetchPartitionResponse;
+    pub use quorate_wire::{DecodeError, EncodeError, LeaderEndpoint, Reader, Writer};
+}
+
+/// Lower-level types that appear in the methods of [`ClientSecurity`].
+pub mod security {
+    pub use quorate_security::{Channel, ClientLogin, Lookup, Speaker};
+}
+
+/// Compiles the README's examples as doc tests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,8 +1,9 @@
-//! The client's side of one connection, sans-IO: a node's to its peers, and the client library's.
+//! The client side of a Kafka connection as a sans-I/O state machine, used by both peer links and
+//! the client library.
 //!
-//! It asks for ApiVersions first, then speaks each API in the highest version that both sides have,
-//! keeps several requests in flight and pairs responses with them. It never retries and knows no
-//! time.
+//! A connection begins with ApiVersions and an optional SASL login. Each request then uses the
+//! highest version that both sides support. Several requests may be in flight, and responses must
+//! arrive in the same order. The owner moves the bytes and handles timeouts and retries.
 
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
@@ -24,26 +25,25 @@ pub const SOFTWARE_NAME: &str = "quorate";
 /// Version of the software in ApiVersions requests.
 pub const SOFTWARE_VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Highest ApiVersions version that is asked for.
+/// Highest version of the ApiVersions request that the client sends.
 const API_VERSIONS_MAX: i16 = 5;
 
-/// Correlation id of the ApiVersions request. It need not differ from others': responses come in
-/// order.
+/// Correlation id of handshake requests. It need not be unique, because responses arrive in order.
 const NEGOTIATION_ID: i32 = 0;
 
-/// An output buffer that grew above this is not kept for reuse, in bytes.
+/// Maximum capacity of an output buffer that is kept for reuse, in bytes.
 const BUFFER_KEPT_MAX: usize = 2 << 20;
 
-/// A response may have all users and rules.
+/// Frame size limit for responses that may list all users and ACL rules.
 const ACCESS_FRAME_BYTES_MAX: usize = 64 << 20;
 
-/// The peer has no version of an API in which a request could be said.
+/// The error returned when a request cannot be encoded in an API version that the server supports.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedVersion {
-    /// The peer has not said yet what it speaks; see [`Outbound::is_ready`].
+    /// Version negotiation or login has not finished yet.
     #[error("the server has not reported its API versions yet")]
     NotKnownYet,
-    /// No version in common.
+    /// The client and server have no version of this API in common.
     #[error(
         "the server offers {api} in no version known here. Client listeners and controller \
          listeners serve different requests: check the port. If it is right, upgrade the server"
@@ -52,36 +52,36 @@ pub enum UnsupportedVersion {
         /// The API.
         api: ApiKey,
     },
-    /// The highest common version cannot say it (such as a pre-vote before Vote v2).
+    /// The highest common version cannot express the request, such as a pre-vote before Vote v2.
     #[error("the server's version of {api} cannot express this request: {error}")]
     Content {
         /// The API.
         api: ApiKey,
-        /// What cannot be said.
+        /// The encoding error.
         error: EncodeError,
     },
 }
 
-/// Why the connection must be closed.
+/// A protocol error after which the connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OutboundError {
-    /// The stream cannot be cut into frames.
+    /// The byte stream has invalid framing.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// A response to nothing.
+    /// A response arrived while no request was pending.
     #[error("unexpected response with correlation id {correlation_id}: no request is pending")]
     Unasked {
-        /// Its correlation id.
+        /// The response's correlation id.
         correlation_id: i32,
     },
-    /// Responses must come in the order of the requests.
+    /// The response's correlation id does not match the oldest pending request.
     #[error("the response to {api} has correlation id {got}, expected {expected}")]
     WrongCorrelation {
-        /// API of the request whose turn it is.
+        /// The API of the oldest pending request.
         api: ApiKey,
-        /// The correlation id of that request.
+        /// The correlation id of the oldest pending request.
         expected: i32,
-        /// That of the response.
+        /// The response's correlation id.
         got: i32,
     },
     /// A malformed response.
@@ -89,21 +89,21 @@ pub enum OutboundError {
     Decode {
         /// API of the request.
         api: ApiKey,
-        /// Its version.
+        /// The API version of the request.
         version: i16,
-        /// What is wrong.
+        /// The decoding error.
         error: DecodeError,
     },
-    /// The peer does not tell what it speaks.
-    #[error("{}", refused_beginning(*error))]
+    /// Version negotiation or the SASL login failed.
+    #[error("{}", handshake_error(*error))]
     Negotiation {
         /// The peer's error.
         error: ErrorCode,
     },
 }
 
-/// A connection begins with ApiVersions and, where the listener asks for it, a login.
-fn refused_beginning(error: ErrorCode) -> String {
+/// Returns the error message for a failed version negotiation or login.
+fn handshake_error(error: ErrorCode) -> String {
     let words = match error {
         ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
             "the server does not offer the mechanism of this login. Check sasl.mechanism"
@@ -130,24 +130,28 @@ struct InFlight {
 #[derive(Debug)]
 pub struct Outbound {
     client_id: Name,
-    /// Who this is, for nodes of Quorate: none or one.
+    /// The identity that a Quorate node announces to its peer. Holds at most one element.
     process: Vec<PeerProcess>,
     input: FrameReader,
     in_flight: VecDeque<InFlight>,
     peer: Option<ApiVersionsResponse>,
-    /// The login that is not complete yet.
+    /// The SASL login in progress, if any.
     login: Option<ClientLogin>,
-    /// How long the login counts, in ms; 0 for ever.
+    /// The SASL session lifetime in milliseconds, or 0 if unlimited.
     login_lifetime_ms: u64,
     output: Writer,
     spare: Vec<u8>,
 }
 
-/// The last response that was read here. A like one changes only its numbers and its records.
+/// The most recently decoded response, kept to speed up decoding the next one.
+///
+/// Consecutive Fetch responses usually differ only in their records and a few integer fields, such
+/// as the high watermark. In that case, only those fields are updated.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct LastResponse {
-    /// Its user may take the records, or the response as a whole. It must change nothing else.
+    /// The decoded response. Callers may take its records or the whole value, but must not modify
+    /// anything else.
     pub response: ApiResponse,
     template: Template,
     version: i16,
@@ -164,22 +168,22 @@ impl Default for LastResponse {
 }
 
 impl Outbound {
-    /// A new connection. The ApiVersions request is in its output already.
+    /// Creates the connection state, with the ApiVersions request already queued.
     ///
-    /// `client_id` is the name in every request's header. Responses above [`FRAME_BYTES_MAX`] end
-    /// the connection.
+    /// `client_id` is sent in every request header. Responses above [`FRAME_BYTES_MAX`] are an
+    /// error. The first request about users or ACL rules raises that limit to 64 MiB.
     ///
     /// # Panics
-    /// If `client_id` is longer than 32,767 bytes: it is ours.
+    /// Panics if `client_id` is longer than 32,767 bytes.
     #[must_use]
     pub fn new(client_id: &str) -> Self {
         Self::with_process(client_id, Vec::new())
     }
 
-    /// The same for a node, which tells the peer which process it is.
+    /// Creates the connection state for a node that announces its `process` identity to the peer.
     ///
     /// # Panics
-    /// As [`Outbound::new`].
+    /// See [`Outbound::new`].
     #[must_use]
     pub fn introducing(client_id: &str, process: PeerProcess) -> Self {
         Self::with_process(client_id, vec![process])
@@ -201,7 +205,7 @@ impl Outbound {
         outbound
     }
 
-    /// Logs in before anything else is asked. To be called before anything is sent.
+    /// Adds a SASL login to the handshake. Must be called before any output is sent.
     #[must_use]
     pub fn with_login(mut self, login: Option<ClientLogin>) -> Self {
         if login.is_some() {
@@ -219,33 +223,33 @@ impl Outbound {
         self.login.as_ref().is_some_and(ClientLogin::lacks_hash)
     }
 
-    /// How long the login counts from the moment when this was ready, in ms; 0 for ever. Then the
-    /// server closes the connection, so use another one before.
+    /// Returns the SASL session lifetime in milliseconds, counted from the login, or 0 if
+    /// unlimited. The server closes the connection on expiry, so reconnect before then.
     #[must_use]
     pub fn login_lifetime_ms(&self) -> u64 {
         self.login_lifetime_ms
     }
 
-    /// Whether the peer has said what it speaks, and lets this client in.
+    /// Returns whether version negotiation and login are complete.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.peer.is_some() && self.login.is_none()
     }
 
-    /// Requests without a response; at the start that is ApiVersions.
+    /// Returns the number of unanswered requests, including handshake requests.
     #[must_use]
     pub fn requests_in_flight(&self) -> usize {
         self.in_flight.len()
     }
 
-    /// Whether a response has arrived in part.
+    /// Returns whether a response has been partly received.
     #[must_use]
     pub fn is_receiving(&self) -> bool {
         !self.input.is_empty()
     }
 
-    /// The version in which a request of `api` is sent; `None` as long as it is not known, and if
-    /// there is none.
+    /// Returns the negotiated version of `api`, or `None` before negotiation or if there is no
+    /// common version.
     #[must_use]
     pub fn version_of(&self, api: ApiKey) -> Option<i16> {
         let peer = self.peer.as_ref()?;
@@ -258,24 +262,24 @@ impl Outbound {
         (version >= served.min_version && version >= *own.start()).then_some(version)
     }
 
-    /// Whether the peer has said that it supports the feature of this name.
+    /// Returns whether the peer advertises the named feature.
     #[must_use]
     pub fn peer_has_feature(&self, name: &str) -> bool {
         let features = self.peer.iter().flat_map(|peer| &peer.supported_features);
         features.into_iter().any(|feature| feature.name == name)
     }
 
-    /// What the peer speaks, once it has said so.
+    /// Returns the peer's ApiVersions response, once received.
     #[must_use]
     pub fn peer_versions(&self) -> Option<&ApiVersionsResponse> {
         self.peer.as_ref()
     }
 
-    /// Sends a request. Its response comes out of [`Outbound::next_response`] under
+    /// Queues a request. [`Outbound::next_response`] later returns its response with
     /// `correlation_id`.
     ///
     /// # Errors
-    /// If the peer cannot be asked this, or has not said yet what it can be asked.
+    /// Fails if the peer does not support the request, or the handshake is incomplete.
     pub fn enqueue(
         &mut self,
         request: &ApiRequest,
@@ -293,27 +297,27 @@ impl Outbound {
             .map_err(|error| UnsupportedVersion::Content { api, error })
     }
 
-    /// Takes in bytes from the socket.
+    /// Buffers bytes received from the socket.
     pub fn received(&mut self, bytes: &[u8]) {
         self.input.received(bytes);
     }
 
-    /// The next response, with the correlation id of its request.
+    /// Returns the next complete response and its correlation id.
     ///
     /// # Errors
-    /// The connection must be closed.
+    /// After any error, the connection must be closed.
     pub fn next_response(&mut self) -> Result<Option<(i32, ApiResponse)>, OutboundError> {
         let mut last = LastResponse::default();
         Ok(self.read_response(&mut last)?.map(|id| (id, last.response)))
     }
 
-    /// The bytes from the socket.
+    /// Returns the buffer of received bytes.
     #[doc(hidden)]
     pub fn input(&mut self) -> &mut FrameReader {
         &mut self.input
     }
 
-    /// As [`Self::next_response`], into the memory of an earlier response.
+    /// Decodes the next response into `last`, reusing its memory, and returns the correlation id.
     #[doc(hidden)]
     pub fn read_response(&mut self, last: &mut LastResponse) -> Result<Option<i32>, OutboundError> {
         while let Some(frame) = self.input.next_frame()? {
@@ -336,8 +340,8 @@ impl Outbound {
         Ok(None)
     }
 
-    /// Bytes to send, if there are any. Send what was taken before first; give the buffer back to
-    /// [`Outbound::recycle`] when it is sent.
+    /// Takes the pending output, if any. Send buffers in the order taken, then pass them to
+    /// [`Outbound::recycle`].
     pub fn take_output(&mut self) -> Option<Vec<u8>> {
         if self.output.is_empty() {
             return None;
@@ -346,7 +350,7 @@ impl Outbound {
         Some(std::mem::replace(&mut self.output, next).into_bytes())
     }
 
-    /// Takes back a buffer of [`Outbound::take_output`].
+    /// Keeps a buffer from [`Outbound::take_output`] for reuse.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         if buffer.capacity() <= BUFFER_KEPT_MAX && buffer.capacity() > self.spare.capacity() {
             buffer.clear();
@@ -358,7 +362,7 @@ impl Outbound {
         let request = ApiVersionsRequest {
             client_software_name: SOFTWARE_NAME.to_owned(),
             client_software_version: SOFTWARE_VERSION.to_owned(),
-            // Only somebody who has logged in is believed.
+            // The peer trusts the process identity only after the login.
             process: match self.login {
                 Some(_) => Vec::new(),
                 None => self.process.clone(),
@@ -383,7 +387,7 @@ impl Outbound {
         })
     }
 
-    /// Sends a Fetch from a template of `version`.
+    /// Queues a Fetch request from a template that was encoded in `version`.
     #[doc(hidden)]
     pub fn enqueue_like(
         &mut self,
@@ -442,8 +446,9 @@ impl Outbound {
         Ok(asked.correlation_id)
     }
 
-    /// The response to ApiVersions. A peer that does not have the version asked for responses 35 in
-    /// version 0 and names those that it has (KIP-511): one more try with the highest of them.
+    /// Handles the ApiVersions response. If the peer rejects the request's version, it responds in
+    /// version 0 with its supported range (KIP-511), and the request is retried with a lower
+    /// version.
     #[inline(never)]
     fn on_versions(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
         let (asked, mut reader) = self.pair(frame)?;
@@ -464,13 +469,13 @@ impl Outbound {
         match &self.login {
             Some(login) => {
                 let mechanism = login.mechanism().to_owned();
-                self.say(1, &SaslHandshakeRequest { mechanism }.into())
+                self.send_sasl(1, &SaslHandshakeRequest { mechanism }.into())
             }
             None => Ok(()),
         }
     }
 
-    /// A response of the login.
+    /// Handles a SASL response and queues the next step of the login.
     #[inline(never)]
     fn on_login(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
         let mut last = LastResponse::default();
@@ -496,7 +501,7 @@ impl Outbound {
         };
         if let Some(message) = message {
             let auth_bytes = Some(message.into());
-            return self.say(2, &SaslAuthenticateRequest { auth_bytes }.into());
+            return self.send_sasl(2, &SaslAuthenticateRequest { auth_bytes }.into());
         }
         self.login = None;
         if !self.process.is_empty() {
@@ -506,8 +511,8 @@ impl Outbound {
         Ok(())
     }
 
-    /// Sends a message of the login, in this version or the highest one of the server.
-    fn say(&mut self, version_max: i16, request: &ApiRequest) -> Result<(), OutboundError> {
+    /// Queues a SASL request in the negotiated version, capped at `version_max`.
+    fn send_sasl(&mut self, version_max: i16, request: &ApiRequest) -> Result<(), OutboundError> {
         let version = self.version_of(request.api());
         let version = version.ok_or(OutboundError::Negotiation {
             error: ErrorCode::ILLEGAL_SASL_STATE,
@@ -517,7 +522,8 @@ impl Outbound {
         Ok(())
     }
 
-    /// The request that `frame` responds to, and a reader behind the frame's header.
+    /// Matches `frame` to the oldest pending request. Returns that request and a reader positioned
+    /// at the response body.
     fn pair<'a>(&mut self, frame: &'a Bytes) -> Result<(InFlight, Reader<'a>), OutboundError> {
         let mut reader = Reader::new(frame);
         let Some(asked) = self.in_flight.pop_front() else {
@@ -563,7 +569,8 @@ impl InFlight {
     }
 }
 
-/// A copy with the fetching replica where `version` has it, if it stands elsewhere.
+/// Returns a copy of a Fetch request with the replica id moved to the field that `version` uses, or
+/// `None` if no change is needed.
 fn placed_for(request: &ApiRequest, version: i16) -> Option<ApiRequest> {
     match request {
         ApiRequest::Fetch(fetch) if !fetch.is_placed_for(version) => {
@@ -575,13 +582,13 @@ fn placed_for(request: &ApiRequest, version: i16) -> Option<ApiRequest> {
     }
 }
 
-/// The error code, which is the first field in every version of an ApiVersions response.
+/// Reads the error code, which is the first field in every version of an ApiVersions response.
 fn peek_error(frame: &Bytes, position: usize) -> Option<ErrorCode> {
     let code = frame.get(position..)?.first_chunk()?;
     Some(ErrorCode(i16::from_be_bytes(*code)))
 }
 
-/// A version below the one that was refused; 0 if the peer names none.
+/// Returns the peer's highest ApiVersions version below `refused`, or 0 if it reports none.
 fn retry_version(response: &ApiVersionsResponse, refused: i16) -> i16 {
     let code = ApiKey::ApiVersions.code();
     let served = response
@@ -593,7 +600,7 @@ fn retry_version(response: &ApiVersionsResponse, refused: i16) -> i16 {
         .clamp(0, refused - 1)
 }
 
-/// Versions of the codec, whichever listener serves the API.
+/// Returns the versions of `api` that this build supports.
 fn own_versions(api: ApiKey) -> std::ops::RangeInclusive<i16> {
     let kinds = [ListenerKind::Client, ListenerKind::Controller];
     let versions = kinds.into_iter().find_map(|kind| kind.versions(api));

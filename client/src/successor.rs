@@ -1,5 +1,8 @@
-//! A leader that hangs closes no connection. So a client that waits long asks the other nodes who
-//! leads. It leaves its leader only for a newer one, because a slow leader is better than none.
+//! Detects that an unresponsive leader has been replaced.
+//!
+//! A hung leader does not close its connections. So when a response is overdue, the client polls
+//! the other nodes. It abandons the leader only for a newer one, because a slow leader is better
+//! than none.
 
 use crate::error::{Address, ClientError};
 use crate::leader::{self, Cluster};
@@ -11,18 +14,19 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The voters replace no silent leader sooner.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(250);
+/// Time to wait for a response before querying other nodes. Voters never replace a silent leader
+/// sooner.
+pub(crate) const PROBE_DELAY: Duration = Duration::from_millis(250);
 
-/// The first pause between two questions to a node. It grows with the wait.
+/// Initial interval between polls of one node. The interval grows during the search.
 const PAUSE: Duration = Duration::from_millis(15);
 
-/// The longest that a node may take, and the pause after one that cannot be reached.
+/// Timeout for polling a node, and the backoff after a failed connect.
 const LIMIT: Duration = Duration::from_secs(2);
 
 const NODES_MAX: usize = 8;
 
-/// Polls all of `work`, and removes the first that is ready.
+/// Polls the futures in `work`, removes the first that is ready and returns its output.
 pub(crate) fn poll_any<F: Future>(
     work: &mut Vec<Pin<Box<F>>>,
     cx: &mut Context,
@@ -36,22 +40,23 @@ pub(crate) fn poll_any<F: Future>(
     Poll::Pending
 }
 
-/// The search for the successor of one leader.
+/// The state needed to ask other nodes whether the current leader has been replaced.
 pub(crate) struct Successor {
     dialer: Dialer,
     kind: ListenerKind,
     pub(crate) topic: String,
-    /// The description that named the leader.
+    /// The cluster view from which the current leader was learned.
     cluster: Cluster,
     leader: Address,
-    /// The connections stay open, so that a busy leader causes no flood of logins.
+    /// The other nodes. Their connections are cached so that a busy leader does not cause a flood
+    /// of logins.
     others: Vec<(Address, Option<Transport>)>,
-    /// The node that has named a successor.
+    /// The node that reported a newer leader.
     pub(crate) named_by: Option<Address>,
 }
 
 impl Successor {
-    /// The id of the node that it would replace.
+    /// Returns the id of the leader that the client currently uses.
     pub(crate) fn leader_id(&self) -> quorate_raft::NodeId {
         self.cluster.leader_id
     }
@@ -80,13 +85,14 @@ impl Successor {
         }
     }
 
-    /// Does `work`, unless the leader is replaced meanwhile. The leader may hold it for `wait`.
+    /// Runs `work`, but aborts it if a newer leader is discovered. The search is delayed by `wait`,
+    /// the request's long-poll time.
     pub(crate) async fn unless_found<T>(
         &mut self,
         wait: Duration,
         work: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
-        let (mut work, mut found) = (pin!(work), pin!(self.find(wait + PATIENCE)));
+        let (mut work, mut found) = (pin!(work), pin!(self.find(wait + PROBE_DELAY)));
         poll_fn(|cx| match work.as_mut().poll(cx) {
             Poll::Pending => found.as_mut().poll(cx).map(Err),
             done => done,
@@ -94,7 +100,8 @@ impl Successor {
         .await
     }
 
-    /// Begins to ask after `delay`. Returns the error for the calls that wait.
+    /// Waits for `delay`, then polls the other nodes until one reports a newer leader. Returns the
+    /// timeout error with which pending calls should fail.
     pub(crate) async fn find(&mut self, delay: Duration) -> ClientError {
         sleep(delay).await;
         let began = Instant::now();

@@ -1,9 +1,12 @@
-//! Turns the frames of a client into typed requests, and responses into frames.
+//! The server side of one Kafka protocol connection, without I/O.
 //!
-//! The server's side of one connection, sans-IO. It cuts the stream, keeps responses in the order
-//! of their requests, and says when to stop reading. It decides nothing about a request, and
-//! nothing that a stranger sends can do more than end this connection.
-//! `connection_set.rs` has the sockets. The raft loop of the node takes the requests.
+//! [`Connection`] splits received bytes into frames and decodes them into requests. Kafka requires
+//! responses in request order, so each request gets a [`Slot`], and a response that is ready early
+//! is buffered until all earlier slots are complete. [`Limits`] bounds the requests and response
+//! bytes in flight, and tells the caller when to stop reading.
+//!
+//! Input is untrusted: a malformed request can only close its own connection. SASL is handled here.
+//! `connection_set.rs` owns the sockets and passes other requests to the event loop.
 
 mod login;
 mod quotas;
@@ -13,7 +16,7 @@ mod streaming;
 mod too_large;
 
 use bytes::Bytes;
-use login::{may_come_early, not_logged_in};
+use login::{is_allowed_before_login, not_logged_in};
 use quorate_security::{Access, Login, SecurityError, Speaker};
 use quorate_wire::apis::RequestError;
 use quorate_wire::frame::{
@@ -32,29 +35,30 @@ use std::collections::VecDeque;
 /// How many output buffers are kept for reuse.
 const BUFFERS_KEPT_MAX: usize = 4;
 
-/// While a request waits for one before it, this much is received behind it and no more: enough to
-/// notice that the client is gone.
+/// The maximum input to buffer while a connection is at its limit of outstanding Fetch requests.
+/// Reading continues up to this amount in order to detect a disconnect.
 const WAITING_BYTES_MAX: usize = 64 << 10;
 
-/// A change of users or rules may have thousands of them.
+/// The frame size limit for changes to users or ACL rules, which may have thousands of entries.
 const ACCESS_CHANGE_BYTES_MAX: usize = 2 << 20;
 
-/// Bounds of one connection.
+/// The resource limits of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Largest frame that is read, in bytes.
     pub frame_bytes_max: usize,
-    /// Largest frame of any request without batches, in bytes. They are some hundred bytes long;
-    /// what they may cost beyond that only a stranger would use.
+    /// The maximum frame size of a request without record batches. Legitimate ones have a few
+    /// hundred bytes.
     pub question_bytes_max: usize,
-    /// Requests that may wait for their responses; then reading stops.
+    /// The number of outstanding requests at which reading stops.
     pub requests_in_flight_max: usize,
-    /// Fetches among them. A few bytes of requests could ask for gigabytes of responses otherwise:
-    /// clients send one at a time anyway, and replicas as many as they pipeline.
+    /// The maximum number of outstanding Fetch requests, which stops a few small requests from
+    /// producing gigabytes of responses. Consumers send one at a time, while replicas pipeline
+    /// several.
     pub fetches_in_flight_max: usize,
-    /// Bytes of responses that may wait to be sent; then reading stops. One response may exceed it.
+    /// The number of unsent response bytes at which reading stops. A single response may exceed it.
     pub output_bytes_max: usize,
-    /// An output buffer that grew above this is not kept for reuse, in bytes.
+    /// The capacity of the largest output buffer that is kept for reuse, in bytes.
     pub kept_bytes_max: usize,
 }
 
@@ -71,27 +75,32 @@ impl Default for Limits {
     }
 }
 
-/// A request that came in.
+/// A decoded incoming request.
 #[derive(Debug)]
 pub struct Inbound {
-    /// For the response.
+    /// The handle with which to respond.
     pub slot: Slot,
-    /// As sent.
+    /// The request header as received.
     pub header: RequestHeader,
-    /// What is asked.
+    /// The request body.
     pub request: ApiRequest,
-    /// Size of the request with its length, in bytes: what it counts in budgets.
+    /// The frame size including its length prefix, as charged to memory budgets.
     pub frame_bytes: usize,
 }
 
-/// The last request that was read here. A like one changes only its numbers and its records.
+/// The most recently decoded request, kept so that the next one can be decoded faster.
+///
+/// Consecutive requests often differ only in their record batches and in fixed-size fields such as
+/// offsets. Only those fields are then overwritten.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct LastRequest {
-    /// Its user may take the records, or the request as a whole. It must change nothing else.
+    /// The last decoded request. The caller may take its records or the whole request, but must not
+    /// modify it otherwise.
     pub inbound: Inbound,
     pub(crate) template: Template,
-    /// No further request will be read here, so a template would not pay.
+    /// Whether only one request will be decoded into this value. If so, its byte layout is not
+    /// cached for decoding a later request.
     is_single: bool,
 }
 
@@ -105,7 +114,7 @@ impl LastRequest {
 }
 
 impl Default for Inbound {
-    /// A place to read requests into.
+    /// Returns a placeholder to decode requests into.
     fn default() -> Self {
         Self {
             slot: Slot::nowhere(ApiKey::Heartbeat, 0),
@@ -119,59 +128,60 @@ impl Default for Inbound {
 /// Why a connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectionError {
-    /// The stream cannot be cut into frames.
+    /// The byte stream contains an invalid frame.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// A request that this listener cannot take.
+    /// The request is malformed or not supported on this listener.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// A response could not be written, so none behind it can leave.
+    /// A response could not be encoded, which blocks all later responses.
     #[error("cannot encode a response: {0}")]
     AnswerLost(EncodeError),
-    /// Somebody who had to log in has not.
+    /// The client failed or skipped the required authentication.
     #[error(transparent)]
     Login(SecurityError),
 }
 
 #[derive(Debug)]
-enum Place {
+enum ResponseState {
     Pending,
-    /// A framed response that waits for those before it.
+    /// An encoded response that is waiting for earlier responses.
     Ready(Vec<u8>),
-    /// There will be none.
+    /// The request gets no response.
     Skipped,
 }
 
-/// The server's side of one connection.
+/// The server-side protocol state of one connection.
 #[derive(Debug)]
 pub struct Connection {
     kind: ListenerKind,
     limits: Limits,
     pub(crate) input: FrameReader,
-    /// Responses of the requests in flight; the first is number `first_sequence`.
-    responses: VecDeque<Place>,
+    /// The response state of each outstanding request, starting at `first_sequence`.
+    responses: VecDeque<ResponseState>,
     first_sequence: u64,
-    /// Bytes in `Place::Ready`.
+    /// The total size of encoded responses that are waiting for earlier ones.
     ready_bytes: usize,
-    /// Fetches that get no response.
+    /// The number of Fetch requests that have no response yet.
     fetches: usize,
-    /// Framed responses in order, free to leave.
+    /// Encoded responses that are ready to send, in order.
     output: Vec<u8>,
     stream: streaming::Stream,
     buffers: Vec<Vec<u8>>,
     unencodable: Option<EncodeError>,
-    /// The login that this listener asks for.
+    /// The SASL state, if the listener requires authentication.
     login: Option<Box<Login>>,
     hashes_elsewhere: bool,
-    /// For the response to the password that is being checked.
+    /// The handle for responding to the SASL request whose password is being verified in the
+    /// background.
     login_slot: Option<Slot>,
-    /// The request that is being discarded.
+    /// The oversized Produce request that is being discarded.
     too_large: Option<Box<too_large::Discarded>>,
     software: Software,
 }
 
 impl Connection {
-    /// A new connection on a listener of this kind.
+    /// Creates a connection for a listener of the given kind.
     #[must_use]
     pub fn new(kind: ListenerKind, limits: Limits) -> Self {
         Self {
@@ -194,53 +204,55 @@ impl Connection {
         }
     }
 
-    /// Takes nothing but ApiVersions before somebody has logged in.
+    /// Requires authentication if `login` is set. Until it succeeds, only ApiVersions and SASL
+    /// requests are accepted.
     #[must_use]
     pub fn with_login(mut self, login: Option<Login>) -> Self {
         self.login = login.map(Box::new);
         self
     }
 
-    /// Asks for no login after all.
+    /// Removes the authentication requirement.
     pub fn excuse_login(&mut self) {
         self.login = None;
     }
 
-    /// The login that the listener asks for, if it asks for one.
+    /// Returns the SASL state, if the listener requires authentication.
     #[must_use]
     pub fn login(&self) -> Option<&Login> {
         self.login.as_deref()
     }
 
-    /// Whether somebody still has to log in.
+    /// Returns whether the client still has to authenticate.
     #[must_use]
     pub fn waits_for_login(&self) -> bool {
         self.login().is_some_and(|login| login.user().is_none())
     }
 
-    /// Whether [`Self::next_request`] may have anything to do.
+    /// Returns whether [`Self::next_request`] may have work to do.
     pub(crate) fn may_have_request(&self) -> bool {
         self.buffered() > 0 || self.unencodable.is_some() || self.too_large.is_some()
     }
 
-    /// Takes in bytes from the socket.
+    /// Buffers bytes received from the socket.
     pub fn received(&mut self, bytes: &[u8]) {
         self.input.received(bytes);
     }
 
-    /// The next request, if a whole one is there and the limits allow to take it.
+    /// Returns the next complete request, if the limits allow another one.
     ///
-    /// Call it again after responses have left: requests that had to wait are taken then. An
-    /// ApiVersions of a version that is not served gets a response in here.
+    /// Call this again after sending responses, to pick up requests that were held back.
+    /// ApiVersions requests of an unsupported version are handled internally.
     ///
     /// # Errors
-    /// The connection must be closed; responses that are due already may still be sent.
+    /// On an error the connection must be closed. Responses that are already queued may still be
+    /// sent.
     pub fn next_request(&mut self) -> Result<Option<Inbound>, ConnectionError> {
         let mut last = LastRequest::single();
         Ok(self.read_request(&mut last)?.then_some(last.inbound))
     }
 
-    /// As [`Self::next_request`], into the memory of an earlier request. Returns whether there is
+    /// Decodes the next request into `last`, reusing its allocations. Returns whether there was
     /// one.
     pub(crate) fn read_request(&mut self, last: &mut LastRequest) -> Result<bool, ConnectionError> {
         if let Some(error) = &self.unencodable {
@@ -291,11 +303,14 @@ impl Connection {
         Ok(false)
     }
 
-    /// As soon as the API is known, so that a frame that will be refused is not received at all.
+    /// Checks a frame's size and the login state as soon as its API is known, to avoid buffering a
+    /// frame that will be rejected.
     fn check_start(&self, start: FrameStart) -> Result<(), ConnectionError> {
         let is_bare = self.login().is_some_and(Login::is_bare);
         let api = ApiKey::from_code(start.first_int16).filter(|_| !is_bare);
-        if let Some(api) = api.filter(|api| self.waits_for_login() && !may_come_early(*api)) {
+        if let Some(api) =
+            api.filter(|api| self.waits_for_login() && !is_allowed_before_login(*api))
+        {
             return Err(not_logged_in(api));
         }
         let bytes_max = match api {
@@ -372,12 +387,14 @@ impl Connection {
         Ok(true)
     }
 
-    /// Whether its client is librdkafka, and has neither produced nor consumed on it.
+    /// Returns whether the client is librdkafka and has neither produced nor consumed on this
+    /// connection.
     pub(crate) fn is_librdkafka_admin(&self) -> bool {
         self.software == Software::LibrdkafkaAdmin
     }
 
-    /// In version 0, the only one that is certain to be understood (KIP-511).
+    /// Responds to an unsupported ApiVersions request in version 0, which every client understands
+    /// (KIP-511).
     fn refuse_api_versions(&mut self, header: &RequestHeader) {
         let response = apis::api_versions_unsupported(self.kind);
         let slot = self.open_slot(ApiKey::ApiVersions, 0, header.correlation_id);
@@ -387,7 +404,7 @@ impl Connection {
 
     fn open_slot(&mut self, api: ApiKey, version: i16, correlation_id: i32) -> Slot {
         let sequence = self.first_sequence + self.responses.len() as u64;
-        self.responses.push_back(Place::Pending);
+        self.responses.push_back(ResponseState::Pending);
         if api == ApiKey::Fetch {
             self.fetches += 1;
         }
@@ -402,14 +419,17 @@ impl Connection {
         }
     }
 
-    /// Responds to a request: `encode` appends the body in the slot's version, framing and header
-    /// are added here. The response leaves after all responses to earlier requests.
+    /// Queues the response to the request identified by `slot`. It is sent after the responses to
+    /// all earlier requests.
+    ///
+    /// `encode` writes the body in the request's API version. This method adds the length prefix
+    /// and header.
     ///
     /// # Errors
-    /// Those of `encode`. The connection is lost then: the next `next_request` says so.
+    /// Returns the error from `encode`. The connection is then unusable, and `next_request` fails.
     ///
     /// # Panics
-    /// If the slot is not one of this connection, or got a response before.
+    /// Panics if the slot is not pending on this connection.
     pub fn respond(
         &mut self,
         slot: Slot,
@@ -417,7 +437,7 @@ impl Connection {
     ) -> Result<(), EncodeError> {
         let index = self.index_of(&slot);
         self.fetches -= usize::from(slot.api == ApiKey::Fetch);
-        // Nothing waits before the first: it is written to where it leaves from.
+        // The oldest request's response can be encoded directly into the output buffer.
         let buffer = if index == 0 {
             std::mem::take(&mut self.output)
         } else {
@@ -434,28 +454,27 @@ impl Connection {
             self.output = buffer;
         } else {
             self.ready_bytes += buffer.len();
-            self.responses[index] = Place::Ready(buffer);
+            self.responses[index] = ResponseState::Ready(buffer);
         }
         match &written {
             Ok(()) if index == 0 => self.close_first(),
             Ok(()) => {}
-            // The slot stays open for good, so that nothing behind it leaves.
+            // Keep the slot pending forever, so that no later response is sent.
             Err(error) => {
-                self.responses[index] = Place::Pending;
+                self.responses[index] = ResponseState::Pending;
                 self.unencodable = Some(error.clone());
             }
         }
         written
     }
 
-    /// Responds to a request with a typed response.
+    /// Encodes and queues a typed response.
     ///
     /// # Errors
-    /// As [`Connection::respond`].
+    /// See [`Connection::respond`].
     ///
     /// # Panics
-    /// If the response is one of another API, the slot not one of this connection, or has a
-    /// response from before.
+    /// Panics if the response is for another API, or the slot is not pending on this connection.
     pub fn respond_with(&mut self, slot: Slot, response: &ApiResponse) -> Result<(), EncodeError> {
         assert_eq!(response.api(), slot.api, "answer of another API");
         if self.stream(slot, response).is_some() {
@@ -465,14 +484,14 @@ impl Connection {
         self.respond(slot, |out| response.encode(version, out))
     }
 
-    /// Leaves a request without a response (Produce with acks=0 has none in the protocol).
+    /// Completes a request without a response, as required for Produce with acks=0.
     ///
     /// # Panics
-    /// If the slot is not one of this connection, or got a response before.
+    /// Panics if the slot is not pending on this connection.
     pub fn skip(&mut self, slot: Slot) {
         let index = self.index_of(&slot);
         self.fetches -= usize::from(slot.api == ApiKey::Fetch);
-        self.responses[index] = Place::Skipped;
+        self.responses[index] = ResponseState::Skipped;
         if index == 0 {
             self.close_first();
         }
@@ -481,35 +500,36 @@ impl Connection {
     fn index_of(&self, slot: &Slot) -> usize {
         let index = slot.sequence.checked_sub(self.first_sequence);
         let index = index.and_then(|index| usize::try_from(index).ok());
-        let pending =
-            index.filter(|index| matches!(self.responses.get(*index), Some(Place::Pending)));
+        let pending = index
+            .filter(|index| matches!(self.responses.get(*index), Some(ResponseState::Pending)));
         pending.expect("the slot is one of this connection and open")
     }
 
-    /// The first response is out; so are those behind it that are ready.
+    /// Marks the oldest outstanding request as complete, and moves the responses that were waiting
+    /// only for it to the output buffer.
     fn close_first(&mut self) {
         self.responses.pop_front();
         self.first_sequence += 1;
         while let Some(first) = self.responses.front_mut() {
-            match std::mem::replace(first, Place::Skipped) {
-                Place::Pending => {
-                    *first = Place::Pending;
+            match std::mem::replace(first, ResponseState::Skipped) {
+                ResponseState::Pending => {
+                    *first = ResponseState::Pending;
                     return;
                 }
-                Place::Ready(response) => {
+                ResponseState::Ready(response) => {
                     self.ready_bytes -= response.len();
                     self.output.extend_from_slice(&response);
                     self.recycle(response);
                 }
-                Place::Skipped => {}
+                ResponseState::Skipped => {}
             }
             self.responses.pop_front();
             self.first_sequence += 1;
         }
     }
 
-    /// Bytes to send, if there are any. Send what was taken before first; give the buffer back to
-    /// [`Connection::recycle`] when it is sent.
+    /// Takes the next bytes to send. Send buffers in order, then pass them to
+    /// [`Connection::recycle`].
     pub fn take_output(&mut self) -> Option<Vec<u8>> {
         if self.is_streaming() {
             return Some(self.next_piece());
@@ -521,7 +541,7 @@ impl Connection {
         Some(std::mem::replace(&mut self.output, next))
     }
 
-    /// Takes back a buffer of [`Connection::take_output`].
+    /// Accepts a buffer from [`Connection::take_output`] for reuse.
     pub fn recycle(&mut self, mut buffer: Vec<u8>) {
         if buffer.capacity() <= self.limits.kept_bytes_max && self.buffers.len() < BUFFERS_KEPT_MAX
         {
@@ -530,35 +550,35 @@ impl Connection {
         }
     }
 
-    /// Whether there is something to send.
+    /// Returns whether there are bytes ready to send.
     #[must_use]
     pub fn has_output(&self) -> bool {
         !self.output.is_empty() || self.is_streaming()
     }
 
-    /// Whether to read from the socket: not while too many requests wait for their responses or too
-    /// many bytes of responses wait to be sent. Behind a request that may not be taken yet a little
-    /// is read, since only a read tells that the client is gone.
+    /// Returns whether the caller should read from the socket.
+    ///
+    /// Reading stops while too many requests or response bytes are outstanding. At the limit of
+    /// outstanding Fetch requests, a small amount is still read in order to detect a disconnect.
     #[must_use]
     pub fn wants_input(&self) -> bool {
         let waits = self.has_fetches_enough() && self.buffered() >= WAITING_BYTES_MAX;
         self.unencodable.is_none() && self.may_take_request() && !waits
     }
 
-    /// Bytes received that no request was made of yet.
+    /// Returns the number of received bytes that have not been decoded yet.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.input.buffered()
     }
 
-    /// Bytes of responses that wait to be sent, those that [`Connection::take_output`] gave not
-    /// counted.
+    /// Returns the number of response bytes not yet taken by [`Connection::take_output`].
     #[must_use]
     pub fn unsent(&self) -> usize {
         self.stream.bytes + self.output.len() + self.ready_bytes
     }
 
-    /// Whether a request has begun to arrive and is not whole.
+    /// Returns whether a request has been partially received.
     #[must_use]
     pub fn is_request_arriving(&self) -> bool {
         match self.input.peek() {
@@ -569,13 +589,13 @@ impl Connection {
         }
     }
 
-    /// Requests that wait for their responses.
+    /// Returns the number of outstanding requests.
     #[must_use]
     pub fn requests_in_flight(&self) -> usize {
         self.responses.len()
     }
 
-    /// Whether the stream ends between two requests: an end here is a clean one.
+    /// Returns whether no input is buffered, so that end of stream would be a clean close.
     #[must_use]
     pub fn is_between_requests(&self) -> bool {
         self.input.is_empty()

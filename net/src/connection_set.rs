@@ -1,18 +1,21 @@
-//! The accepted connections of one loop: sockets on the ring, frames in, responses out.
+//! The accepted connections of one event loop, and their resource limits.
 //!
-//! `connection.rs` makes typed requests of the bytes, and the raft loop takes them. Here are the
-//! limits: connections, bytes of requests and of responses, idle time. A sender above a limit is
-//! not read from until it is below; a stranger's bad frame costs its connection and nobody else
-//! anything.
+//! In each iteration, the loop passes ring completions to the [`ConnectionSet`], takes decoded and
+//! authorized requests from the connections in round-robin order, queues responses, and calls
+//! `flush` to start the next sends and receives.
 //!
-//! Memory is bounded twice. Every connection has a small share of its own, so that nobody's
-//! greed keeps another one's short question from getting its response; what goes beyond the share
-//! comes out of a common budget. What is kept in memory at most is the budget and the shares:
-//! `connections x` [`SHARE_BYTES`], and as much again for one receive each.
+//! The set limits connections, request bytes, response bytes and idle time. It applies backpressure
+//! by not reading from a client that is over a limit. An invalid frame closes only its own
+//! connection.
+//!
+//! Memory is bounded at two levels. Each connection has a small guaranteed share, so that a greedy
+//! client cannot starve small requests. Anything beyond that comes from a shared budget. Memory use
+//! is bounded by the budget plus [`SHARE_BYTES`] per connection, and as much again for one receive
+//! each.
 
 mod budget;
+mod delivery;
 pub mod descriptors;
-mod leaving;
 #[cfg(test)]
 mod one_client;
 mod open;
@@ -31,7 +34,7 @@ use open::{Editor, Entry, Open};
 pub use origin::{ConnectionId, Origin};
 
 use crate::{Connection, ConnectionError, LastRequest, Limits};
-use leaving::Leaving;
+use delivery::DeliveryTracker;
 use pauses::Pauses;
 use quorate_raft::Instant;
 use quorate_ring::{CompletionKind, Ring};
@@ -42,37 +45,36 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use warnings::Warnings;
 
-/// Room for the first receives of a connection: small requests fit, and an idle connection is
-/// cheap.
+/// The initial receive buffer size, which fits small requests and keeps idle connections cheap.
 const RECEIVE_BYTES_MIN: usize = 4 * 1024;
 
-/// A connection may keep so many bytes of requests, and as many of responses, even if the common
-/// budget has no room.
+/// The memory guaranteed to each connection, even when the budget shared by all connections is used
+/// up. A connection gets this many bytes for requests, and as many again for responses.
 pub const SHARE_BYTES: usize = 64 * 1024;
 
 /// Pause before accepting again when the process is out of descriptors or memory.
 const ACCEPT_RETRY_MS: u64 = 100;
 
-/// How often idle connections are looked for, and under pressure those to be closed.
+/// The interval between scans for idle, slow or stalled connections.
 const SWEEP_MS: u64 = 1_000;
 
-/// How soon requests that wait for another loop's responses to leave are looked at again.
+/// The retry interval for connections waiting for memory that another loop may free.
 const EXHAUSTED_RETRY_MS: u64 = 20;
 
-/// Bounds of a set.
+/// The resource limits of a connection set.
 #[derive(Clone, Debug)]
 pub struct SetLimits {
-    /// Connections at a time, counted together with other sets; further ones are closed at once.
+    /// The limit on open connections, shared with other event loops. Excess connections are closed
+    /// immediately.
     pub connections: Arc<ConnectionCount>,
-    /// Bytes of requests beyond the connections' shares, those that arrive and those that get no
-    /// response; counted together with other sets.
+    /// The shared memory budget for partially received and unanswered requests. The first
+    /// [`SHARE_BYTES`] of each connection do not count against it.
     pub requests: Arc<RequestBudget>,
-    /// Bytes of responses, counted together with other sets.
+    /// The memory budget for unsent responses, shared with other event loops.
     pub answers: Arc<AnswerBudget>,
-    /// A connection that neither sends nor waits for this long is closed, and so is one that does
-    /// not take a response for this long.
+    /// The timeout after which a connection is closed if it is idle or not reading its responses.
     pub idle_ms: u64,
-    /// Bounds of one connection.
+    /// The limits of each individual connection.
     pub connection: Limits,
 }
 
@@ -83,13 +85,13 @@ pub struct SetStats {
     pub accepted: u64,
     /// Connections refused because of the limit.
     pub refused: u64,
-    /// Connections closed for what they sent.
+    /// Connections closed for an invalid request or a security failure.
     pub broken: u64,
     /// Connections closed for being idle.
     pub idle_closed: u64,
     /// Connections closed because a request took too long to arrive.
     pub late_closed: u64,
-    /// Connections closed because memory was short and they kept some without using it.
+    /// Stalled connections closed to free memory.
     pub shed: u64,
 }
 
@@ -99,37 +101,43 @@ const SEND: u64 = 2;
 const OP_SHIFT: u32 = 48;
 const INDEX_MASK: u64 = (1 << OP_SHIFT) - 1;
 
-/// All accepted connections of one kind on one loop.
+/// The connections that one event loop has accepted, either on client listeners or on controller
+/// listeners.
 pub struct ConnectionSet {
     kind: ListenerKind,
     tag: u64,
     limits: SetLimits,
     listeners: Vec<Arc<OwnedFd>>,
-    /// What each listener asks for; nothing if there are none.
+    /// The security configuration of each listener, or empty if security is disabled.
     pub(crate) gates: Vec<Gate>,
     pub(crate) editor: Option<Editor>,
-    silent_listeners: Vec<(usize, Instant)>,
+    paused_listeners: Vec<(usize, Instant)>,
     slots: Vec<Entry>,
     free: Vec<u32>,
     open: usize,
-    /// Bytes of requests, of all connections.
+    /// The total size of partial and outstanding requests on all connections.
     request_bytes: usize,
-    /// Connections that would be read from if there were memory for it, the oldest first.
+    /// Connections whose reads are paused for lack of memory, oldest first.
     starved: VecDeque<u32>,
-    /// The one of them that may finish its frame although there is none.
+    /// The one connection that may finish receiving its request although the memory budget for
+    /// requests is exhausted. This exception prevents a deadlock.
     favoured: Option<u32>,
-    /// Closed connections with requests that get no response.
+    /// Connections that were closed with requests still outstanding.
     abandoned: Vec<ConnectionId>,
+    /// Whether `abandoned` also lists connections that were closed between two requests.
+    reports_every_close: bool,
     /// Connections whose input may hold a whole request.
     ready: VecDeque<u32>,
-    /// Connections to look after at the end of the turn.
+    /// Connections whose I/O must be updated at the end of the iteration.
     dirty: Vec<u32>,
-    /// The memory for a response that goes to many.
+    /// A reusable buffer for a response body that is sent to many connections.
     shared_body: Vec<u8>,
-    leaving: Leaving,
+    delivery: DeliveryTracker,
     pauses: Pauses,
     next_sweep: Instant,
-    /// The slot at which a paused review goes on, so that frequent changes starve no connection.
+    /// The index of the next connection to revalidate after certificates, users or ACL rules
+    /// changed. Resuming here ensures that every connection is reached even if changes are
+    /// frequent.
     next_reviewed: usize,
     now: Instant,
     stats: SetStats,
@@ -140,7 +148,9 @@ pub struct ConnectionSet {
 }
 
 impl ConnectionSet {
-    /// A set for `listeners`, whose completions carry `tag` in the top byte of their user data.
+    /// Creates an empty connection set that accepts on `listeners`. Its I/O operations carry `tag`
+    /// in the top byte of their user data, so that the event loop can route their completions to
+    /// it.
     #[must_use]
     #[doc(hidden)]
     pub fn listen(
@@ -154,7 +164,7 @@ impl ConnectionSet {
             kind,
             tag: u64::from(tag) << 56,
             limits,
-            silent_listeners: (0..listeners.len()).map(|i| (i, Instant(0))).collect(),
+            paused_listeners: (0..listeners.len()).map(|i| (i, Instant(0))).collect(),
             listeners,
             gates,
             editor: None,
@@ -165,10 +175,11 @@ impl ConnectionSet {
             starved: VecDeque::new(),
             favoured: None,
             abandoned: Vec::new(),
+            reports_every_close: false,
             ready: VecDeque::new(),
             dirty: Vec::new(),
             shared_body: Vec::new(),
-            leaving: Leaving::default(),
+            delivery: DeliveryTracker::default(),
             pauses: Pauses::default(),
             next_sweep: Instant(0),
             next_reviewed: 0,
@@ -181,31 +192,32 @@ impl ConnectionSet {
         }
     }
 
-    /// Counters.
+    /// Returns the connection counters.
     #[must_use]
     pub fn stats(&self) -> SetStats {
         self.stats
     }
 
-    /// Open connections.
+    /// Returns the number of open connections.
     #[must_use]
     pub fn open(&self) -> usize {
         self.open
     }
 
-    /// Bytes of requests that are arriving or get no response.
+    /// Returns the total size of partially received and outstanding requests.
     #[must_use]
     pub fn request_bytes(&self) -> usize {
         self.request_bytes
     }
 
-    /// Bytes of responses that clients have not taken, of all sets that share the budget.
+    /// Returns the total size of unsent responses, across all event loops that share the memory
+    /// budget.
     #[must_use]
     pub fn answer_bytes(&self) -> usize {
         self.limits.answers.used()
     }
 
-    /// When [`Self::on_tick`] has something to do next.
+    /// Returns when [`Self::on_tick`] next has work to do.
     #[must_use]
     #[inline(always)]
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -213,19 +225,20 @@ impl ConnectionSet {
         let timers = [
             self.pauses.end,
             self.waits.due,
-            self.leaving.next_deadline(),
+            self.delivery.next_deadline(),
         ];
-        // Another loop may make the room that these wait for.
+        // Another loop may free the memory that these connections are waiting for.
         let waits = self.waits_for_answers() || !self.starved.is_empty();
-        if !waits && timers == [None; 3] && self.silent_listeners.is_empty() {
+        if !waits && timers == [None; 3] && self.paused_listeners.is_empty() {
             return sweep;
         }
-        let accept = self.silent_listeners.iter().map(|(_, at)| *at).min();
+        let accept = self.paused_listeners.iter().map(|(_, at)| *at).min();
         let retry = waits.then(|| self.now.plus_ms(EXHAUSTED_RETRY_MS));
         Instant::earliest([accept, sweep, retry, Instant::earliest(timers)])
     }
 
-    /// Accepts on listeners that are silent, closes idle connections.
+    /// Runs due timers, which restart accepts, poll background jobs and close idle or stalled
+    /// connections.
     #[inline]
     pub fn on_tick(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
@@ -236,7 +249,7 @@ impl ConnectionSet {
             self.end_waits();
         }
         let is_waiting =
-            !self.silent_listeners.is_empty() || self.leaving.next_deadline().is_some();
+            !self.paused_listeners.is_empty() || self.delivery.next_deadline().is_some();
         if is_waiting || now >= self.next_sweep {
             self.fire_timers(ring, now);
         }
@@ -246,24 +259,24 @@ impl ConnectionSet {
     fn fire_timers(&mut self, ring: &mut Ring, now: Instant) {
         let listeners = &self.listeners;
         let tag = self.tag;
-        self.silent_listeners.retain(|(index, at)| {
+        self.paused_listeners.retain(|(index, at)| {
             let due = *at <= now;
             if due {
                 ring.accept(&listeners[*index], tag | ACCEPT << OP_SHIFT | *index as u64);
             }
             !due
         });
-        self.check_leaving(now);
+        self.poll_delivery(now);
         if now >= self.next_sweep {
             self.next_sweep = now.plus_ms(SWEEP_MS);
             self.close_idle(now);
             self.close_late(now);
-            self.relieve(now);
+            self.shed_stalled(now);
             self.review(now);
         }
     }
 
-    /// Takes a completion that carries this set's tag.
+    /// Handles the completion of an accept, receive or send that this connection set started.
     pub fn on_completion(
         &mut self,
         ring: &mut Ring,
@@ -277,7 +290,7 @@ impl ConnectionSet {
         match kind {
             CompletionKind::Accepted { socket } => self.on_accepted(now, index as usize, socket),
             CompletionKind::AcceptEnded { .. } => {
-                self.silent_listeners
+                self.paused_listeners
                     .push((index as usize, now.plus_ms(ACCEPT_RETRY_MS)));
             }
             CompletionKind::Received { buf, result } => self.on_received(now, index, buf, result),
@@ -294,7 +307,7 @@ impl ConnectionSet {
             self.warnings.refused(now, &socket, self.open);
             return;
         }
-        // Responses are small and awaited: never held back for more to come.
+        // Responses are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = rustix::net::sockopt::set_tcp_nodelay(&socket, true);
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Entry::default());
@@ -318,25 +331,27 @@ impl ConnectionSet {
         }
     }
 
-    /// Whether [`Self::next_request`] may give one.
+    /// Returns whether [`Self::next_request`] may return a request.
     #[must_use]
     pub fn has_ready(&self) -> bool {
         !self.ready.is_empty() && !self.limits.answers.is_exhausted()
     }
 
-    /// Whether clients wait because of responses that others have not taken.
+    /// Returns whether requests are blocked because the response budget is exhausted.
     #[must_use]
     pub fn waits_for_answers(&self) -> bool {
         !self.ready.is_empty() && self.limits.answers.is_exhausted()
     }
 
-    /// The next whole request, of each connection in turn, while the budget for responses lasts.
+    /// Returns the next complete request, visiting connections round-robin. Returns `None` while
+    /// the memory budget for responses is exhausted.
     pub fn next_request(&mut self) -> Option<(Origin, ApiRequest)> {
         self.read_request(&mut [LastRequest::single()])
             .map(|(origin, request)| (origin, request.take()))
     }
 
-    /// As [`Self::next_request`], into one of `places`, which serve only this set.
+    /// Like [`Self::next_request`], but avoids allocations by decoding into one of the reusable
+    /// requests in `places`. Each connection set needs its own `places`.
     #[doc(hidden)]
     pub fn read_request<'a, const N: usize>(
         &mut self,
@@ -350,7 +365,7 @@ impl ConnectionSet {
                 continue;
             };
             open.is_ready = false;
-            // What leaves makes it ready again.
+            // A completed send marks the connection as ready again.
             if open.closing || open.is_held || (is_tight && open.counted.answers >= SHARE_BYTES) {
                 continue;
             }
@@ -408,13 +423,13 @@ impl ConnectionSet {
                     if open.protocol.may_have_request() || open.protocol.login().is_some() {
                         self.mark_ready(index);
                     }
-                    self.settle(index);
+                    self.account_and_mark_dirty(index);
                     return Some((origin, &mut places[index as usize % N].inbound.request));
                 }
                 Ok(false) if open.protocol.is_checking_password() => self.wait_for_password(index),
                 Ok(false) => {
                     open.security.note_login(self.now, open.protocol.login());
-                    self.settle(index);
+                    self.account_and_mark_dirty(index);
                 }
                 Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
                 Err(error) => {
@@ -428,21 +443,28 @@ impl ConnectionSet {
         None
     }
 
-    /// Whether [`Self::take_abandoned`] has something.
+    /// Sets whether [`Self::take_abandoned`] also returns connections that had no request
+    /// outstanding when they were closed.
+    #[doc(hidden)]
+    pub fn report_every_close(&mut self, is_on: bool) {
+        self.reports_every_close = is_on;
+    }
+
+    /// Returns whether [`Self::take_abandoned`] would return any connections.
     #[doc(hidden)]
     #[must_use]
     pub fn has_abandoned(&self) -> bool {
         !self.abandoned.is_empty()
     }
 
-    /// Connections that were closed with requests that wait, since the last time this was asked:
-    /// whoever still works for them may stop.
+    /// Takes the connections that were closed with requests outstanding, so that the caller can
+    /// cancel that work.
     pub fn take_abandoned(&mut self) -> Vec<ConnectionId> {
         std::mem::take(&mut self.abandoned)
     }
 
-    /// Brings the sums over all connections up to date with one of them, and has it looked after.
-    fn settle(&mut self, index: u32) {
+    /// Updates the memory accounting of a connection and schedules it for the next flush.
+    fn account_and_mark_dirty(&mut self, index: u32) {
         if self
             .count(index)
             .is_some_and(|open| !std::mem::replace(&mut open.is_dirty, true))
@@ -477,11 +499,11 @@ impl ConnectionSet {
             open.protocol.skip(origin.slot);
             // No send will follow, so whole requests that wait behind it are looked for now.
             self.mark_ready(index);
-            self.settle(index);
+            self.account_and_mark_dirty(index);
         }
     }
 
-    /// Ends the connection of a request instead of responding to it.
+    /// Closes a request's connection instead of responding.
     pub fn hang_up(&mut self, origin: Origin) {
         if origin.slot.is_answered() {
             self.close_idle_admin(origin.connection);
@@ -502,7 +524,7 @@ impl ConnectionSet {
         Some(open)
     }
 
-    /// The input of a connection may hold a whole request.
+    /// Queues a connection to be checked for a complete request.
     fn mark_ready(&mut self, index: u32) {
         if let Some(open) = self.slots[index as usize].open.as_mut()
             && !open.is_ready
@@ -530,7 +552,7 @@ impl ConnectionSet {
             open.closing = true;
             // Whatever is in flight on the socket ends now.
             let _ = rustix::net::shutdown(&open.socket, rustix::net::Shutdown::Both);
-            if open.requests_open > 0 {
+            if open.requests_open > 0 || self.reports_every_close {
                 let generation = entry.generation;
                 self.abandoned.push(ConnectionId { index, generation });
             }
@@ -538,7 +560,8 @@ impl ConnectionSet {
         self.mark_dirty(index);
     }
 
-    /// Ends a turn: starts the sends and receives that are due. One pass over what changed.
+    /// Starts pending sends and receives on the connections that changed. Call at the end of each
+    /// iteration.
     #[inline]
     pub fn flush(&mut self, ring: &mut Ring) {
         if !self.dirty.is_empty() || !self.starved.is_empty() || self.favoured.is_some() {
@@ -546,7 +569,7 @@ impl ConnectionSet {
         }
     }
 
-    /// Frees a closing connection once nothing of it is in flight in the kernel.
+    /// Frees a closing connection once it has no I/O in flight.
     #[inline(never)]
     fn release(&mut self, index: u32) {
         let entry = &mut self.slots[index as usize];

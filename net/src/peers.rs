@@ -1,9 +1,14 @@
-//! Connections to other nodes' controller listeners: requests out, responses in.
+//! Outgoing connections (*links*) to the controller listeners of other nodes.
 //!
-//! One link per peer, made when something is to be sent. A new request makes those in flight
-//! obsolete: their link is dropped, so that a vote never waits behind a parked Fetch. Only the
-//! Fetches of a session follow each other on one link. Retries and backoff are the raft core's;
-//! nothing is sent twice here. What keeps a peer from being reached is `reach`'s to report.
+//! The Raft core's requests enter through [`Peers::send`], and their outcomes return as
+//! [`PeerEvent`]s. Each peer has one Raft link, which is opened on demand: resolve the name,
+//! connect, negotiate TLS, API versions and SASL, then send.
+//!
+//! A new request supersedes those in flight. Their link is dropped, so that a vote never waits
+//! behind a long-polling Fetch. Only the Fetches of one session are pipelined.
+//!
+//! Nothing is sent twice here, because the core owns retries and backoff. Requests forwarded to the
+//! leader use separate links.
 
 mod announcement;
 mod connect;
@@ -12,7 +17,8 @@ mod discovery;
 mod event;
 mod forward;
 mod link;
-pub(crate) mod reach;
+mod names;
+pub(crate) mod reachability;
 mod review;
 pub(crate) mod round_trip;
 mod sockets;
@@ -35,7 +41,7 @@ use quorate_security::{FileSet, Guard};
 use quorate_wire::api_versions::PeerProcess;
 use quorate_wire::describe_cluster::DescribeClusterRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
-use reach::Reach;
+use reachability::Reachability;
 use round_trip::RoundTrip;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -48,33 +54,35 @@ const SEND: u64 = 2;
 const OP_SHIFT: u32 = 48;
 const INDEX_MASK: u64 = 0xffff_ffff;
 
-/// The rest of a large frame arrives in place.
+/// The size of a peer connection's receive buffer. Without TLS, the rest of a larger frame is
+/// received directly into a buffer for that frame.
 const RECEIVE_BYTES: usize = 32 * 1024;
 
-/// Fetched records stay in these buffers while the tail of the log has them.
+/// The size of the buffers that hold responses received from a peer. Fetched records point into
+/// these buffers, which therefore stay allocated while the records are cached in memory.
 const INPUT_BYTES: usize = 256 * 1024;
 
-/// A link that is not up after this long is made anew when something is to be sent: the kernel
-/// tries lost connection requests again at longer and longer intervals.
-const OPEN_PATIENCE_MS: u64 = 1_000;
+/// How long a connection to a peer may take to become ready. After that, the next request opens a
+/// new connection instead of waiting out the kernel's growing SYN backoff.
+const OPEN_TIMEOUT_MS: u64 = 1_000;
 
-/// A peer whose client address is not known is asked again this often.
+/// The DescribeCluster polling interval while some client endpoints are unknown.
 const DIRECTORY_RETRY_MS: u64 = 500;
 
-/// Peers are asked again this often which nodes there are.
+/// The DescribeCluster polling interval once all client endpoints are known.
 const DIRECTORY_REFRESH_MS: u64 = 2_000;
 
 /// The settings of the links to peers.
 #[derive(Default)]
 #[doc(hidden)]
 pub struct PeerOptions {
-    /// Says how links are encrypted, and how this node logs in.
+    /// The node's security state, which supplies the TLS and SASL settings for connecting to peers.
     pub guard: Option<Arc<Guard>>,
-    /// Gets the peers that cannot be reached.
+    /// The registry to which unreachable peers are reported.
     pub problems: Problems,
-    /// Counts bytes and messages.
+    /// The byte and message counters to update.
     pub traffic: Arc<Traffic>,
-    /// What this process says of itself.
+    /// The identity that this process announces to its peers.
     pub introduction: Option<Introduction>,
     /// Whether [`Peers::take_round_trip_us`] gives measurements.
     pub measures_round_trips: bool,
@@ -86,53 +94,54 @@ pub(crate) fn own_process(own: &Introduction, guard: Option<&Guard>) -> PeerProc
     own
 }
 
-/// All links to peers.
+/// A node's outgoing connections to other nodes.
 pub struct Peers {
     tag: u64,
     identity: Arc<Identity>,
     client_id: String,
     links: Vec<Option<Link>>,
     by_peer: BTreeMap<NodeId, usize>,
-    /// Endpoints whose names are being looked up. A look-up may outlive the link that asked for it,
-    /// and then serves the next link to the same endpoint: a name is never looked up twice at once.
-    look_ups: Vec<Endpoint>,
-    /// How many addresses of a peer did not respond at all, one after the other: its next link
-    /// begins behind them.
+    names: names::Names,
+    /// The number of consecutive connection attempts that timed out, per peer. The next attempt
+    /// skips that many of the peer's resolved addresses.
     silent_addresses: HashMap<NodeId, usize>,
     dirty: Vec<usize>,
     events: Vec<PeerEvent>,
     directory_complete: bool,
-    pub(crate) reach: Reach,
+    pub(crate) reachability: Reachability,
     pub(crate) round_trip: Option<RoundTrip>,
     pub(crate) traffic: Arc<Traffic>,
     now: Instant,
     next_review: Instant,
-    /// What this process says of itself.
+    /// The identity that this process announces in ApiVersions.
     pub(crate) own: Option<PeerProcess>,
     announcement: Option<Announcement>,
-    /// How this node reaches others, and what they say of theirs.
+    /// The node's security state, which supplies credentials and records what peers report.
     pub(crate) guard: Option<Arc<Guard>>,
-    /// Peers that had no encryption when they were last tried, while a quorum gets it.
+    /// The peers to try in plaintext next, during a migration to TLS.
     plain_peers: HashSet<NodeId>,
-    /// Who responds for a peer, as it said lately.
+    /// The identities that peers have announced and the caller has not taken yet.
     introductions: Vec<(NodeId, Introduction)>,
-    /// The stamp for this node's requests, and that of each peer's last response.
+    /// The metadata attached to this node's Raft requests, which lets peers check that its log and
+    /// supported format versions are compatible with theirs.
     stamp: Option<Stamp>,
     stamps: BTreeMap<NodeId, Option<Stamp>>,
-    /// Where peers said lately that the voters are.
+    /// The voter addresses that peers have reported and the caller has not taken yet.
     hints: Vec<(NodeId, Endpoint)>,
-    /// The cluster ids of peers, while this node has none.
+    /// The cluster ID reported by each peer. Tracked only until this node has a cluster ID of its
+    /// own.
     clusters: BTreeMap<NodeId, String>,
-    /// The results of requests that were passed on to the leader.
+    /// The results of requests forwarded to the leader.
     forwarded: Vec<(u64, Option<ApiResponse>)>,
-    /// The last request, the last response and the leader in it. The next ones use their memory.
+    /// The encoded form of the last Fetch request, reused for the next one.
     last_request: FetchTemplate<FetchRequest>,
     last_response: Option<Box<LastResponse>>,
     last_named: Option<Endpoint>,
 }
 
 impl Peers {
-    /// No links yet. Completions carry `tag` in the top byte of their user data.
+    /// Creates an empty set of peer connections. Its I/O operations carry `tag` in the top byte of
+    /// their user data, so that the event loop can route their completions to it.
     #[doc(hidden)]
     #[must_use]
     pub fn start(tag: u8, identity: Arc<Identity>, options: PeerOptions) -> Self {
@@ -145,12 +154,12 @@ impl Peers {
             identity,
             links: Vec::new(),
             by_peer: BTreeMap::new(),
-            look_ups: Vec::new(),
+            names: names::Names::default(),
             silent_addresses: HashMap::new(),
             dirty: Vec::new(),
             events: Vec::new(),
             directory_complete: false,
-            reach: Reach::new(options.problems),
+            reachability: Reachability::new(options.problems),
             round_trip: options.measures_round_trips.then(RoundTrip::default),
             traffic: options.traffic,
             now: Instant(0),
@@ -171,7 +180,7 @@ impl Peers {
         }
     }
 
-    /// Takes the client listeners that a node of this quorum has named as its own.
+    /// Records the client listeners that a node of this quorum reported for itself.
     #[doc(hidden)]
     pub fn know_listeners(&self, node: NodeId, listeners: &[quorate_wire::LeaderEndpoint]) {
         if let Some(guard) = &self.guard {
@@ -179,45 +188,51 @@ impl Peers {
         }
     }
 
-    /// Takes the voters of now, whom access rules must not stop.
+    /// Passes the current voters to access control, which rejects rules that would lock them out.
     pub fn know_voters(&self, voters: &[NodeId]) {
         if let Some(guard) = &self.guard {
             guard.know_voters(voters.iter().copied());
         }
     }
 
-    /// Takes what peers said of themselves since the last call. Handle it before the events of
-    /// [`Self::take_events`].
+    /// Takes the identities that peers have announced since the last call. Handle them before the
+    /// events from [`Self::take_events`].
     pub fn take_introductions(&mut self) -> Vec<(NodeId, Introduction)> {
         std::mem::take(&mut self.introductions)
     }
 
-    /// Puts this stamp on all further requests to Quorate nodes.
+    /// Sets the metadata to attach to Raft requests sent to Quorate nodes. It lets them check that
+    /// this node's log and supported format versions are compatible with theirs.
     #[doc(hidden)]
     pub fn set_stamp(&mut self, stamp: Option<Stamp>) {
         self.stamp = stamp;
     }
 
-    /// The stamp of the last response of a peer.
+    /// Returns the metadata attached to a peer's last Raft response, which identifies the peer's
+    /// log and its supported format versions.
     #[doc(hidden)]
     #[must_use]
     pub fn stamp_of(&self, peer: NodeId) -> Option<Stamp> {
         self.stamps.get(&peer).copied().flatten()
     }
 
-    /// Whether client addresses of voters are still missing: peers are asked for them then.
+    /// Sets whether the client endpoints of all voters are known. Peers are polled more often until
+    /// they are.
     pub fn set_directory_complete(&mut self, complete: bool) {
         self.directory_complete = complete;
     }
 
-    /// Takes what happened. `into` is cleared first and swapped in.
+    /// Moves the pending events into `into`, replacing its contents.
     pub fn take_events(&mut self, into: &mut Vec<PeerEvent>) {
         into.clear();
         std::mem::swap(&mut self.events, into);
     }
 
-    /// Sends a request. Those in flight to the same peer are given up, unless it goes on with their
-    /// session; one whose session has lost its link fails.
+    /// Sends a Raft request to a peer, connecting first if needed.
+    ///
+    /// Earlier requests still in flight to that peer are abandoned. The exception is a Fetch that
+    /// continues a pipelined session: it is queued behind them, and fails if the session's
+    /// connection is gone.
     pub fn send(
         &mut self,
         ring: &mut Ring,
@@ -248,8 +263,8 @@ impl Peers {
         if let Some(&index) = self.by_peer.get(&to.id) {
             let link = self.links[index].as_mut().expect("a peer's link exists");
             let is_stuck =
-                !link.outbound.is_ready() && now.ms_since(link.opened_at) >= OPEN_PATIENCE_MS;
-            let idle = link.on_the_wire.is_empty() && !is_stuck && !link.has_ended(now);
+                !link.outbound.is_ready() && now.ms_since(link.opened_at) >= OPEN_TIMEOUT_MS;
+            let idle = link.in_flight.is_empty() && !is_stuck && !link.has_ended(now);
             if idle && link.peer.endpoint == to.endpoint {
                 link.requests.clear();
                 link.requests.push_back((id, request));
@@ -259,7 +274,7 @@ impl Peers {
             if is_stuck && link.state == LinkState::Connecting {
                 *self.silent_addresses.entry(to.id).or_default() += 1;
             }
-            self.reach.on_given_up(now, link);
+            self.reachability.on_given_up(now, link);
             self.drop_link(index);
         }
         let from = to.id;
@@ -273,20 +288,22 @@ impl Peers {
         self.resolve(ring, index);
     }
 
-    /// Whether [`Self::take_events`] has something.
+    /// Returns whether any events, peer identities, voter addresses or forwarded results are
+    /// waiting to be taken.
     #[must_use]
     pub fn has_events(&self) -> bool {
         !self.events.is_empty() || self.has_other_news()
     }
 
-    /// Whether there are introductions, hints or results of forwarded requests.
+    /// Returns whether any peer identities, voter addresses or forwarded results are waiting to be
+    /// taken.
     #[doc(hidden)]
     #[must_use]
     pub fn has_other_news(&self) -> bool {
         self.forwarded.len() + self.introductions.len() + self.hints.len() > 0
     }
 
-    /// Takes a completion that carries this tag.
+    /// Handles the completion of a connect, receive or send on a peer connection.
     pub fn on_completion(
         &mut self,
         ring: &mut Ring,
@@ -318,7 +335,7 @@ impl Peers {
                 }
                 if link.addresses.is_empty() {
                     let why = format!("cannot connect: {error}");
-                    self.reach.on_unreachable(now, &link.peer, why);
+                    self.reachability.on_unreachable(now, &link.peer, why);
                 }
                 self.connect_next(ring, index);
             }
@@ -334,7 +351,7 @@ impl Peers {
         }
     }
 
-    /// Whether the link is still good.
+    /// Dispatches a decoded response. Returns whether the link is still open.
     fn on_response(
         &mut self,
         now: Instant,
@@ -378,21 +395,21 @@ impl Peers {
             return true;
         }
         let from = link.peer.id;
-        self.reach.on_response(now, &link.peer, response);
+        self.reachability.on_response(now, &link.peer, response);
         if self.is_announced(from, correlation, response) {
             return true;
         }
         *self.stamps.entry(from).or_default() = raft_wire::response_stamp(response);
         let link = self.links[index].as_mut().expect("checked by the caller");
         let is_it = |request: &mut (i32, _, _)| request.0 == correlation;
-        let request = link.on_the_wire.pop_front_if(is_it);
+        let request = link.in_flight.pop_front_if(is_it);
         if let (Some(round_trip), Some((_, _, sent))) = (&mut self.round_trip, request) {
             round_trip.on_response(sent, now, response);
         }
         match request {
             Some((_, id, _)) => match raft_wire::raft_response(response, &mut self.last_named) {
                 Some((response, records)) => {
-                    let is_alone = link.on_the_wire.is_empty() && !records.is_empty();
+                    let is_alone = link.in_flight.is_empty() && !records.is_empty();
                     link.records_at = is_alone.then_some(now);
                     self.events.push(PeerEvent::Response {
                         from,
@@ -400,8 +417,8 @@ impl Peers {
                         response,
                         records,
                     });
-                    // A bootstrap server may be one address for many nodes: the next question goes
-                    // to whom it leads then, or the same node would not know again and again.
+                    // A bootstrap address may lead to many nodes. Reconnect for each request, to
+                    // avoid repeatedly asking a node that does not know the leader.
                     let is_bootstrap_server = from < 0;
                     if is_bootstrap_server {
                         self.drop_link(index);
@@ -425,7 +442,7 @@ impl Peers {
         }
     }
 
-    /// Gives the link up and reports its requests as failed.
+    /// Closes a link and reports its requests as failed.
     fn fail(&mut self, index: usize, failure: RequestFailure) {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let from = link.peer.id;
@@ -433,12 +450,12 @@ impl Peers {
             self.forwarded
                 .extend(forwards.requests.drain(..).map(|(id, ..)| (id, None)));
         } else if link.state == LinkState::Up && !link.outbound.is_ready() {
-            // It does not speak as expected: the other way is tried next.
+            // The handshake failed, so alternate between TLS and plaintext if that is allowed.
             if !self.plain_peers.remove(&from) {
                 self.plain_peers.insert(from);
             }
         }
-        let sent = link.on_the_wire.drain(..).map(|(_, id, _)| id);
+        let sent = link.in_flight.drain(..).map(|(_, id, _)| id);
         let queued = link.requests.drain(..).map(|(id, _)| id);
         for id in sent.chain(queued) {
             self.events.push(PeerEvent::Failed { from, id, failure });
@@ -466,14 +483,14 @@ impl Peers {
         }
     }
 
-    /// Whether [`Self::flush`] has something to do.
+    /// Returns whether [`Self::flush`] has work to do.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_flush(&self) -> bool {
         !self.dirty.is_empty()
     }
 
-    /// Ends a turn: starts the sends and receives that are due.
+    /// Starts pending sends and receives. Call at the end of each iteration.
     pub fn flush(&mut self, ring: &mut Ring, now: Instant) {
         self.now = now;
         let mut dirty = std::mem::take(&mut self.dirty);
@@ -500,7 +517,7 @@ impl Peers {
         }
     }
 
-    /// Encodes what waits, once versions are negotiated.
+    /// Encodes a link's queued requests once API versions are negotiated.
     fn enqueue(&mut self, now: Instant, index: usize) {
         let Some(link) = self.links[index]
             .as_mut()
@@ -530,17 +547,18 @@ impl Peers {
                 }
             }
             let process = versions.and_then(|peer| raft_wire::process_from_wire(&peer.process));
-            // Names of containers lead to old addresses for a while. The next link looks again.
+            // Container names may resolve to stale addresses for a while. The next link resolves
+            // again.
             let is_name = id >= 0 && link.peer.endpoint.host.parse::<IpAddr>().is_err();
             let met = process.as_ref().map(|process| process.replica.id);
             let other = met.filter(|met| is_name && *met != id);
-            self.reach.on_met(now, &link.peer, other);
+            self.reachability.on_met(now, &link.peer, other);
             if other.is_some() {
                 return self.fail(index, RequestFailure::Disconnected);
             }
             self.introductions
                 .extend(process.map(|process| (id, process)));
-            if !self.greet(now, index) {
+            if !self.on_api_versions(now, index) {
                 return;
             }
             self.events.push(PeerEvent::Met { id, is_quorate });
@@ -576,10 +594,10 @@ impl Peers {
                 )
             };
             if is_sent {
-                if link.on_the_wire.is_empty() {
+                if link.in_flight.is_empty() {
                     link.waiting_since = now;
                 }
-                link.on_the_wire.push_back((correlation, id, now));
+                link.in_flight.push_back((correlation, id, now));
                 self.traffic.requests.add(1);
             } else {
                 let from = link.peer.id;
@@ -593,7 +611,7 @@ impl Peers {
             true => DIRECTORY_REFRESH_MS,
             false => DIRECTORY_RETRY_MS,
         };
-        // The first request carries this one along: a leader may never send another.
+        // Send DescribeCluster along with the first request, since a leader may never send another.
         let is_due = (link.directory_asked).is_none_or(|at| now.ms_since(at) >= pause_ms);
         if is_due && link.directory_request.is_none() && is_quorate && link.peer.id >= 0 {
             let correlation = link.next_correlation();

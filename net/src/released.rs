@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! APIs kept only for compatibility with release 0.2.0.
 
 #[cfg(feature = "server")]
 #[doc(hidden)]
@@ -36,7 +36,7 @@ pub use server::SetGauges;
 mod server {
     use crate::connection_set::descriptors::ConnectionShares;
     use crate::connection_set::{ConnectionSet, SetLimits};
-    use crate::peers::reach::Reach;
+    use crate::peers::reachability::Reachability;
     use crate::peers::{PeerOptions, Peers, Traffic, own_process};
     use crate::raft_wire::Identity;
     use quorate_problems::Problems;
@@ -55,7 +55,7 @@ mod server {
         }
     }
 
-    /// Lets `ConnectionSet::publish` name the metrics of a package above this one.
+    /// Lets `ConnectionSet::publish` update metrics defined in a crate that depends on this one.
     #[doc(hidden)]
     pub trait SetGauges {
         fn take_over(&self, set: &ConnectionSet);
@@ -106,7 +106,7 @@ mod server {
         }
 
         pub fn report_to(&mut self, problems: Problems) {
-            self.reach = Reach::new(problems);
+            self.reachability = Reachability::new(problems);
         }
 
         pub fn count_in(&mut self, traffic: Arc<Traffic>) {

@@ -1,17 +1,21 @@
-//! The log on disk: Kafka's record batches in Kafka's segments, group commit, recovery that
-//! decides.
+//! The durable log: Kafka-compatible segments with group commit, crash recovery and snapshots.
 //!
-//! - [`open_log`] recovers a log (or creates it) and gives a [`LogWriter`] and a [`SegmentIndex`].
-//! - The writer is sans-IO: it hands out [`Io`] and takes completions, and tells in [`LogEvent`]s
-//!   what is durable. Slow work goes through [`Disk`], the real one or the simulator's
-//!   ([`sim_disk`]).
-//! - `quorate-format` has the codecs.
+//! - [`open_log`] recovers or creates a log. It truncates torn writes but reports corruption of
+//!   durable data, so that acknowledged records are not silently dropped.
+//! - [`LogWriter`] collects appends into *write groups* that share one fsync. It is a sans-I/O
+//!   state machine: it emits [`Io`] requests, takes their completions and reports [`LogEvent`]s.
+//! - [`SegmentIndex`] follows those events and plans reads of the durable log. Recent batches are
+//!   served from memory by [`tail`].
+//! - [`DerivedState`] holds everything computed from the batches, such as producer sequences.
+//! - Blocking I/O goes through [`Disk`], so the simulator can substitute [`sim_disk`].
 //!
-//! What is asked of the disk: D1, what a completed flush covers is durable. D2, after a crash each
-//! sector (512 bytes or more) of an unflushed write is old or new, and the others are untouched.
+//! The codecs are in `quorate-format`. This crate contains no networking or election logic.
 //!
-//! It knows no network and no clock, and no thread but one that reads ahead for recovery; it
-//! decides nothing about leaders.
+//! # Disk assumptions
+//!
+//! - D1: Data covered by a completed flush is durable.
+//! - D2: After a crash, each sector (512 bytes or more) of an unflushed write has either its old or
+//!   its new content, and all other sectors are untouched.
 #![forbid(unsafe_code)]
 
 mod disk;
@@ -63,8 +67,8 @@ pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
 pub use log::write_group::{GroupIo, GroupLocation};
 pub use recovery::found::Torn;
-pub use recovery::mend::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::open::open_log;
+pub use recovery::peer_repair::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::resume::{OpenedLog, RecoveryReport};
 pub use recovery::strays::{history_of_snapshots, is_log_folder, refuse_stray_snapshots};
 pub use released::*;

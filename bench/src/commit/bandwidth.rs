@@ -1,7 +1,9 @@
-//! The floor of large batches: sockets into three O_DIRECT files, with an fsync for each batch.
+//! The hardware baseline for large batches: data flows through sockets into three `O_DIRECT` files,
+//! with one fsync per batch.
 //!
-//! Each socket and each file has a thread. Nothing is copied or checked in user space, and the
-//! files are written again and again. A batch is done when two of them have it.
+//! Each socket and each file has its own thread. Nothing is copied or checked in user space, and
+//! the files are overwritten cyclically. A batch counts as committed once it is durable in two
+//! files.
 
 use super::Plan;
 use crate::latency::Latencies;
@@ -21,12 +23,12 @@ use std::time::{Duration, Instant};
 
 const FILE_BYTES: u64 = 256 << 20;
 
-/// Batches that may wait for one socket or file.
+/// The maximum number of batches queued for one socket or file.
 const QUEUE: usize = 8;
 
 type Batch = Arc<AlignedBuf>;
 
-/// Runs a closed loop, with its files in `dir` or on the volumes of `site`.
+/// Measures the baseline with a closed-loop load, writing to `dir` or to the volumes of `site`.
 pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
     let (done, flushes) = channel();
     let size = plan.record_size;
@@ -47,7 +49,7 @@ pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Result<Latencies, Box
             done.send(flushed.map(|()| node)).is_ok()
         }))
     };
-    // Acknowledgements take no socket, so the batches get their delay too.
+    // Acknowledgements bypass the sockets, so their network delay is added to the batches instead.
     let there_and_back = Site {
         delay: 2 * site.delay,
         ..Site::default()
@@ -87,17 +89,18 @@ pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Result<Latencies, Box
     }
 }
 
-/// A thread that does `work` for each batch, until that fails or the sender is gone.
+/// Spawns a thread that calls `work` for each batch, until `work` returns false or the returned
+/// sender is dropped.
 fn stage(mut work: impl FnMut(&AlignedBuf) -> bool + Send + 'static) -> SyncSender<Batch> {
     let (sender, batches) = sync_channel::<Batch>(QUEUE);
     thread::spawn(move || batches.iter().all(|batch| work(&batch)));
     sender
 }
 
-/// A connection whose other end passes each batch to all of `next`.
+/// Opens a loopback connection whose receiving end forwards each batch to every stage in `next`.
 fn socket(size: usize, site: &Site, next: Vec<SyncSender<Batch>>) -> io::Result<SyncSender<Batch>> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    let mut near = TcpStream::connect(site.distant(listener.local_addr()?.port())?)?;
+    let mut near = TcpStream::connect(site.peer_address(listener.local_addr()?.port())?)?;
     near.set_nodelay(true)?;
     let (mut far, _) = listener.accept()?;
     thread::spawn(move || -> Option<()> {

@@ -1,4 +1,4 @@
-//! Finding the leader: Metadata over a plain blocking connection, before anything is measured.
+//! Leader discovery with blocking Metadata requests, which runs before a measurement starts.
 
 use super::session::Topic;
 use quorate_client::outbound::Outbound;
@@ -11,27 +11,27 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a quorum may take to have a leader.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The maximum time to wait for the quorum to elect a leader.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Between two rounds of asking.
+/// The delay before the servers are asked for the leader again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Longest wait for one response.
+/// The maximum time to wait for one response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where to send.
+/// The connection details of the leader that receives the load.
 pub(crate) struct Leader {
-    /// HOST:PORT of its client listener.
+    /// The address of the leader's client listener, as `HOST:PORT`.
     pub(crate) address: String,
     pub(crate) topic: Topic,
-    /// How it is spoken to.
+    /// The TLS and authentication settings for connections to the leader.
     pub(crate) security: ClientSecurity,
 }
 
-/// Asks the servers in turn until one of them knows the leader.
+/// Polls `servers` until one of them reports the leader of `topic`, or a timeout expires.
 pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Error>> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let mut last_error: Box<dyn Error> = "no server is given".into();
         for server in servers {
@@ -75,7 +75,7 @@ fn ask(server: &str, topic: &str) -> Result<MetadataResponse, Box<dyn Error>> {
     }
 }
 
-/// Sends what is to be sent and takes in what comes.
+/// Writes any pending output to `stream`, then blocks for one read.
 fn exchange(stream: &mut TcpStream, outbound: &mut Outbound) -> Result<(), Box<dyn Error>> {
     if let Some(output) = outbound.take_output() {
         stream.write_all(&output)?;

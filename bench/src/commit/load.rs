@@ -1,8 +1,9 @@
-//! Drives all clients from one thread, over a few connections on one ring.
+//! Drives all benchmark clients from one thread, over a few connections on one ring.
 //!
-//! In a closed loop a client begins its next commit when the last got a response. In an open loop
-//! commits begin at a rate, and count from when they were to begin, even if no client was free: a
-//! server that stalls is not spared the commits that it kept from being asked.
+//! In a closed loop, a client starts its next commit when the previous one completes. In an open
+//! loop, commits are scheduled at a fixed rate, and latency is measured from the scheduled start
+//! even if no client was free then. This avoids coordinated omission: a server that stalls is also
+//! charged for the commits that could not be sent during the stall.
 
 use super::leader::Leader;
 use super::session::{Committed, Session};
@@ -21,14 +22,14 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Bytes a receive takes at most.
+/// The size of each connection's receive buffer.
 const RECEIVE_BYTES: usize = 64 << 10;
 
-/// Longest silence of a server.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The maximum time without any I/O completion before the run fails.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Shortest sleep of an open loop. What is due meanwhile begins together: at high rates a wake-up
-/// for each commit would take the CPU from the servers.
+/// The minimum sleep of an open-loop load. Commits that fall due during the sleep start together,
+/// because at high rates one wake-up per commit would take CPU time from the servers.
 const TICK: Duration = Duration::from_micros(50);
 
 struct Connection {
@@ -36,46 +37,47 @@ struct Connection {
     channel: Channel,
     session: Session,
     sending: bool,
-    /// Bytes of what is being sent that are gone.
+    /// The number of bytes of the current output buffer that have been sent.
     sent: usize,
 }
 
-/// When the clock counts.
+/// The measurement interval. Only commits that start within it are reported.
 struct Window {
     start: Instant,
     end: Instant,
 }
 
-/// When commits are to begin in an open loop.
+/// The schedule on which an open-loop load starts commits.
 struct Schedule {
     next: Instant,
     interval: Duration,
-    /// Clients that have nothing under way.
+    /// The clients that have no request in flight.
     free: Vec<usize>,
 }
 
 struct Load {
     ring: Ring,
     connections: Vec<Connection>,
-    /// Per client when its outstanding request was made; None: it has none.
+    /// The start time of each client's outstanding request, or `None` if the client is idle.
     started: Vec<Option<Instant>>,
-    /// None: a closed loop.
+    /// The schedule of an open-loop load, or `None` for a closed loop.
     schedule: Option<Schedule>,
     window: Window,
-    /// All that were answered.
+    /// All acknowledged commits, including those of the warm-up.
     commits: Vec<Commit>,
 }
 
-/// One commit, as its client saw it.
+/// The offset and timing of one commit, as observed by the client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Commit {
     pub(crate) base_offset: i64,
-    /// When it began, or was to begin.
+    /// The time at which the commit started, or was scheduled to start in an open loop.
     pub(crate) start: Instant,
     pub(crate) latency: Duration,
 }
 
-/// Runs the plan against the leader. Latencies are those of commits begun after the warm-up.
+/// Runs `plan` against the leader and returns the latencies of the commits started after the
+/// warm-up.
 pub(crate) fn run(leader: &Leader, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
     let mut latencies = Latencies::new();
     let commits = commits(leader, plan)?;
@@ -85,13 +87,14 @@ pub(crate) fn run(leader: &Leader, plan: &Plan) -> Result<Latencies, Box<dyn Err
     Ok(latencies)
 }
 
-/// The same, commit by commit.
+/// Runs `plan` against the leader and returns every commit started after the warm-up, sorted by
+/// offset.
 pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<dyn Error>> {
     let batch = Bytes::from(batch_with(plan.key, plan.record_size)?);
     let connect = |_| connect(leader, &batch);
     let count = plan.clients.min(CONNECTIONS_MAX);
     let connections = (0..count).map(connect).collect::<io::Result<Vec<_>>>()?;
-    // By default a wait may end 50 us late, and what is to begin then as well.
+    // The default timer slack would start scheduled commits up to 50 us late.
     set_current_timer_slack(NonZeroU64::new(1))?;
     let now = Instant::now();
     let start = now + plan.warm_up;
@@ -119,12 +122,12 @@ pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<d
         window,
         ..
     } = load;
-    check_given_once(&mut commits)?;
+    check_unique_offsets(&mut commits)?;
     commits.retain(|commit| commit.start >= window.start && commit.start < window.end);
     Ok(commits)
 }
 
-/// One record with a value of `record_size` bytes.
+/// Builds a batch of one record whose value has `record_size` bytes.
 pub(crate) fn batch(record_size: usize) -> Result<Vec<u8>, Box<dyn Error>> {
     batch_with(None, record_size)
 }
@@ -155,8 +158,8 @@ fn connect(leader: &Leader, batch: &Bytes) -> io::Result<Connection> {
     })
 }
 
-/// Sorts the commits by their offsets, which must all differ.
-fn check_given_once(commits: &mut [Commit]) -> Result<(), Box<dyn Error>> {
+/// Sorts `commits` by offset, and returns an error if two of them have the same offset.
+fn check_unique_offsets(commits: &mut [Commit]) -> Result<(), Box<dyn Error>> {
     commits.sort_unstable_by_key(|commit| commit.base_offset);
     let mut pairs = commits.windows(2);
     match pairs.find(|pair| pair[0].base_offset == pair[1].base_offset) {
@@ -186,8 +189,8 @@ impl Load {
             let now = Instant::now();
             if !done.is_empty() {
                 last_sign = now;
-            } else if now - last_sign >= PATIENCE {
-                return Err(format!("no response for {PATIENCE:?}").into());
+            } else if now - last_sign >= TIMEOUT {
+                return Err(format!("no response for {TIMEOUT:?}").into());
             }
             for completion in done.drain(..) {
                 self.on_completion(completion, now)?;
@@ -196,16 +199,17 @@ impl Load {
         Ok(())
     }
 
-    /// After the window no client begins any more; it is over when the last got a response.
+    /// Returns whether the measurement interval has ended and every request has received its
+    /// response.
     fn is_over(&self) -> bool {
         let schedule = self.schedule.as_ref();
         let next = schedule.map_or_else(Instant::now, |schedule| schedule.next);
         next >= self.window.end && self.started.iter().all(Option::is_none)
     }
 
-    /// Begins what is due in an open loop. Returns how long there is nothing to begin.
+    /// Starts the open-loop commits that are due, and returns how long the caller may sleep.
     fn begin_due(&mut self) -> Result<Duration, Box<dyn Error>> {
-        let mut idle = PATIENCE;
+        let mut idle = TIMEOUT;
         while let Some(schedule) = &mut self.schedule
             && schedule.next < self.window.end
             && let Some(&client) = schedule.free.last()
@@ -230,7 +234,7 @@ impl Load {
             .recv(&self.connections[index].socket, buf, index as u64);
     }
 
-    /// Sends what the session has, unless the last send still goes on.
+    /// Sends the pending output of connection `index`, unless a send is already in flight.
     fn send(&mut self, index: usize) {
         let connection = &mut self.connections[index];
         if connection.sending {
@@ -284,7 +288,7 @@ impl Load {
         if !was_ready && self.connections[index].session.is_ready() {
             let first_of_each = index..self.started.len();
             for client in first_of_each.step_by(self.connections.len()) {
-                self.go_on(client, now)?;
+                self.on_client_idle(client, now)?;
             }
         }
         Ok(())
@@ -298,11 +302,12 @@ impl Load {
             start,
             latency: now - start,
         });
-        self.go_on(done.client, now)
+        self.on_client_idle(done.client, now)
     }
 
-    /// Has a client that is free do what is next.
-    fn go_on(&mut self, client: usize, now: Instant) -> Result<(), Box<dyn Error>> {
+    /// Starts an idle client's next commit (closed loop), or returns the client to the free list
+    /// (open loop).
+    fn on_client_idle(&mut self, client: usize, now: Instant) -> Result<(), Box<dyn Error>> {
         match &mut self.schedule {
             Some(schedule) => schedule.free.push(client),
             None if now < self.window.end => self.produce(client, Instant::now())?,

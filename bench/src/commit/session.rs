@@ -1,4 +1,4 @@
-//! One connection to a server, sans-IO: requests out, checked answers in.
+//! A sans-I/O client connection that encodes Produce requests and validates their responses.
 
 use bytes::Bytes;
 use quorate_client::outbound::Outbound;
@@ -10,15 +10,15 @@ use quorate_wire::produce::{
 use quorate_wire::{ApiRequest, ApiResponse, Uuid};
 use std::error::Error;
 
-/// Answer to everybody who commits.
+/// The wire value of `acks=all`, which makes the server respond only after the commit.
 const ACKS_ALL: i16 = -1;
 
-/// How long a server may take for a commit, in ms.
+/// The timeout sent in each Produce request, in milliseconds.
 const TIMEOUT_MS: i32 = 30_000;
 
-/// What went wrong with a response.
+/// The reason why a Produce response failed validation.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum AnswerError {
+pub(crate) enum ResponseError {
     #[error("the response to a Produce has error {0}")]
     Refused(ErrorCode),
     #[error(
@@ -32,21 +32,21 @@ pub(crate) enum AnswerError {
     OtherApi,
 }
 
-/// A commit as its response tells it.
+/// A commit acknowledged by a Produce response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Committed {
     pub(crate) client: usize,
     pub(crate) base_offset: i64,
 }
 
-/// Where a topic is.
+/// The name and ID of the topic to produce to.
 #[derive(Clone, Debug)]
 pub(crate) struct Topic {
     pub(crate) name: String,
     pub(crate) id: Uuid,
 }
 
-/// A connection that only produces.
+/// The protocol state of a connection that sends only Produce requests.
 pub(crate) struct Session {
     outbound: Outbound,
     request: ApiRequest,
@@ -54,7 +54,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Every request carries `batch`.
+    /// Creates a session that sends `batch` to `topic` in every request.
     pub(crate) fn new(topic: &Topic, batch: Bytes) -> Session {
         let partition = ProducePartition {
             index: 0,
@@ -79,7 +79,7 @@ impl Session {
         }
     }
 
-    /// Whether the server has said which versions it speaks; before that nothing can be asked.
+    /// Returns whether API version negotiation has finished, so that requests can be sent.
     pub(crate) fn is_ready(&self) -> bool {
         self.outbound.is_ready()
     }
@@ -89,7 +89,7 @@ impl Session {
         Ok(self.outbound.enqueue(&self.request, id)?)
     }
 
-    /// The next commit, if a response is there.
+    /// Validates the next response and returns its commit, or `None` if no response has arrived.
     pub(crate) fn next_committed(&mut self) -> Result<Option<Committed>, Box<dyn Error>> {
         let Some((client, response)) = self.outbound.next_response()? else {
             return Ok(None);
@@ -97,7 +97,7 @@ impl Session {
         let base_offset = base_offset(&response)?;
         if base_offset <= self.last_offset {
             let before = self.last_offset;
-            return Err(AnswerError::OffsetNotRising {
+            return Err(ResponseError::OffsetNotRising {
                 before,
                 got: base_offset,
             }
@@ -125,12 +125,12 @@ impl Speaker for Session {
     }
 }
 
-fn base_offset(response: &ApiResponse) -> Result<i64, AnswerError> {
+fn base_offset(response: &ApiResponse) -> Result<i64, ResponseError> {
     let ApiResponse::Produce(response) = response else {
-        return Err(AnswerError::OtherApi);
+        return Err(ResponseError::OtherApi);
     };
     let [topic] = &response.responses[..] else {
-        return Err(AnswerError::OtherPartition);
+        return Err(ResponseError::OtherPartition);
     };
     match &topic.partition_responses[..] {
         [
@@ -144,9 +144,9 @@ fn base_offset(response: &ApiResponse) -> Result<i64, AnswerError> {
             if error_code.is_none() {
                 Ok(base_offset.0)
             } else {
-                Err(AnswerError::Refused(*error_code))
+                Err(ResponseError::Refused(*error_code))
             }
         }
-        _ => Err(AnswerError::OtherPartition),
+        _ => Err(ResponseError::OtherPartition),
     }
 }

@@ -1,4 +1,4 @@
-//! Who takes part, and by which client each is asked.
+//! The systems under comparison, each paired with the client that generates its load.
 
 use super::Arguments;
 use crate::commit::{Plan, leader, load};
@@ -9,20 +9,20 @@ use std::any::Any;
 use std::error::Error;
 use std::time::Duration;
 
-/// Before anything is measured. Java compiles what it runs often, and needs so long for it: in its
-/// first seconds a commit takes Kafka ten times as long as later.
+/// The warm-up time for each client count before measuring. Kafka gets a longer one, because its
+/// commits take ten times as long until the JIT compiler has run.
 const WARM_UP: Duration = Duration::from_secs(1);
 const JAVA_WARM_UP: Duration = Duration::from_secs(10);
 
-/// Runs a plan, and gives the latencies of the commits begun after its warm-up.
+/// A function that runs a plan and returns the latencies of the commits started after the warm-up.
 type Client = Box<dyn Fn(&Plan) -> Result<Latencies, Box<dyn Error>>>;
 
-/// Somebody who takes records, asked in one way.
+/// A system under test, paired with the client that generates its load.
 pub(super) struct Contestant {
     pub(super) name: &'static str,
     pub(super) processes: Vec<u32>,
     pub(super) run: Client,
-    /// Whether it is only measured in closed loops, with the first size.
+    /// Whether to skip open-loop loads and all but the first record size for this system.
     pub(super) is_brief: bool,
 }
 
@@ -42,28 +42,29 @@ impl Contestant {
             spin: Duration::ZERO,
         };
         (self.run)(&plan)?;
-        // One client takes other paths than many.
+        // A single client exercises different code paths than concurrent clients do.
         (self.run)(&Plan { clients: 1, ..plan })?;
         Ok(())
     }
 }
 
-/// All of them, running.
-pub(super) struct Field {
-    /// Ours is the first.
+/// All running systems of a comparison.
+pub(super) struct Systems {
+    /// The systems to measure, with Quorate first.
     pub(super) contestants: Vec<Contestant>,
     #[cfg_attr(
         not(feature = "peers"),
         expect(dead_code, reason = "only librdkafka needs them")
     )]
     pub(super) servers: Vec<String>,
-    /// Processes that run as long as this does, by the first word of their contestants.
+    /// Handles that keep each system's processes alive, keyed by the first word of the system's
+    /// name.
     pub(super) others: Vec<(&'static str, Box<dyn Any>)>,
 }
 
-impl Field {
-    /// Starts our voters, once as `quorate dev` places them and once unpinned.
-    pub(super) fn start(arguments: &Arguments) -> Result<Field, Box<dyn Error>> {
+impl Systems {
+    /// Starts two Quorate quorums: one pinned to CPUs as in `quorate dev`, and one unpinned.
+    pub(super) fn start(arguments: &Arguments) -> Result<Systems, Box<dyn Error>> {
         let setup = Setup::new(arguments.quorate.as_deref(), &arguments.dir);
         let quorum = Quorum::start(&setup)?;
         let unpinned = Quorum::start(&Setup {
@@ -75,11 +76,11 @@ impl Field {
             Ok::<_, Box<dyn Error>>(Contestant {
                 name,
                 processes: quorum.processes().into_iter().map(|(_, id)| id).collect(),
-                run: by_ring(quorum.servers(), TOPIC),
+                run: ring_client(quorum.servers(), TOPIC),
                 is_brief,
             })
         };
-        Ok(Field {
+        Ok(Systems {
             contestants: vec![
                 ours(&quorum, "quorate", false)?,
                 ours(&unpinned, "quorate, not pinned", true)?,
@@ -89,7 +90,7 @@ impl Field {
         })
     }
 
-    /// Runs each for a while, so that nobody is measured cold.
+    /// Runs a warm-up load on every system.
     pub(super) fn warm_up(&self) -> Result<(), Box<dyn Error>> {
         for one in &self.contestants {
             one.warm_up()
@@ -112,7 +113,8 @@ impl Field {
     }
 }
 
-/// The load generator of `commit`, at whichever server leads the topic by now.
-pub(super) fn by_ring(servers: Vec<String>, topic: &'static str) -> Client {
+/// Returns a client that finds the current leader of `topic` and runs the `commit` load generator
+/// against it.
+pub(super) fn ring_client(servers: Vec<String>, topic: &'static str) -> Client {
     Box::new(move |plan| load::run(&leader::find(&servers, topic)?, plan))
 }

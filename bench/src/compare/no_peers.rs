@@ -1,6 +1,6 @@
-//! In place of the other systems, where their clients are not built.
+//! Stubs that replace the `peers` module and return an error when the `peers` feature is disabled.
 
-use super::contestant::Field;
+use super::contestant::Systems;
 use super::{Arguments, Row};
 use crate::key_calls::System;
 use std::error::Error;
@@ -10,15 +10,15 @@ pub(crate) const NOT_BUILT: &str = "\
     this program was built without the clients of other systems. Build it \
     with `cargo build --release -p quorate-bench --features peers`";
 
-pub(super) fn add_etcd(_: &mut Field, _: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_etcd(_: &mut Systems, _: &Arguments) -> Result<(), Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }
 
-pub(super) fn add_nats(_: &mut Field, _: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_nats(_: &mut Systems, _: &Arguments) -> Result<(), Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }
 
-pub(super) fn add_kafka(_: &mut Field, _: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_kafka(_: &mut Systems, _: &Arguments) -> Result<(), Box<dyn Error>> {
     Err(NOT_BUILT.into())
 }
 
@@ -45,14 +45,14 @@ pub(crate) fn etcd_api(_: &crate::etcd_api::Arguments) -> Result<(), Box<dyn Err
     Err(NOT_BUILT.into())
 }
 
-pub(crate) mod apart {
+pub(crate) mod on_volumes {
     use super::{Error, NOT_BUILT, Path};
     use crate::commit::Plan;
-    use crate::entrant::Entrant;
+    use crate::deployment::Deployment;
     use crate::latency::Latencies;
     use crate::site::Site;
 
-    pub(crate) fn etcd(_: &Path, _: &Path, _: &Site) -> Result<Entrant, Box<dyn Error>> {
+    pub(crate) fn etcd(_: &Path, _: &Path, _: &Site) -> Result<Deployment, Box<dyn Error>> {
         Err(NOT_BUILT.into())
     }
 
@@ -63,7 +63,7 @@ pub(crate) mod apart {
         _: &Path,
         _: &Site,
         _: Option<&str>,
-    ) -> Result<Entrant, Box<dyn Error>> {
+    ) -> Result<Deployment, Box<dyn Error>> {
         Err(NOT_BUILT.into())
     }
 

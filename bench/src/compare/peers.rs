@@ -1,9 +1,9 @@
-//! Other systems: their nodes, and clients for them. Only with the feature `peers`.
+//! Launchers and clients for the systems that Quorate is compared with. Requires the `peers`
+//! feature.
 //!
-//! `etcd`, `kafka` and `kafka_raft` start the nodes; `grpc` and
-//! `librdkafka` are clients. `etcd_keys` and `nats_keys` make calls by key.
+//! `etcd`, `nats`, `kafka` and `kafka_raft` start the nodes. `grpc` and `librdkafka` are clients.
+//! `etcd_keys` and `nats_keys` implement key-value operations.
 
-pub(crate) mod apart;
 mod etcd;
 mod etcd_api;
 mod etcd_keys;
@@ -13,9 +13,10 @@ mod kafka_raft;
 mod librdkafka;
 mod nats;
 mod nats_keys;
+pub(crate) mod on_volumes;
 
 use super::Arguments;
-use super::contestant::{Contestant, Field, by_ring};
+use super::contestant::{Contestant, Systems, ring_client};
 use crate::key_calls::System;
 use crate::quorum::TOPIC;
 use crate::site::Site;
@@ -27,59 +28,63 @@ pub(crate) use etcd_api::etcd_api;
 pub(super) use kafka_raft::kafka_raft;
 pub(crate) use librdkafka::producer;
 
-/// Kafka's topics: name, contestant, and `flush.messages`, if not the default. Both have three
-/// replicas, of which two must have a record.
+/// The Kafka topics to measure, as (topic, display name, `flush.messages` override). Both have
+/// three replicas and require two in sync.
 const KAFKA_TOPICS: [(&str, &str, Option<&str>); 2] = [
     ("unflushed", "kafka (defaults, not flushed)", None),
     ("flushed", "kafka (flushed)", Some("1")),
 ];
 
-pub(super) fn add_etcd(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_etcd(systems: &mut Systems, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let (processes, endpoints) =
         etcd::start(&arguments.peers_dir, &arguments.dir, &Site::default())?;
     grpc::wait_for_leader(&endpoints)?;
-    field.contestants.push(Contestant {
+    systems.contestants.push(Contestant {
         name: "etcd",
         processes: processes.ids(),
         run: Box::new(move |plan| grpc::run(&endpoints, plan)),
         is_brief: false,
     });
-    field.others.push(("etcd", Box::new(processes)));
+    systems.others.push(("etcd", Box::new(processes)));
     Ok(())
 }
 
-pub(super) fn add_nats(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_nats(systems: &mut Systems, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let processes = nats::start(
         &arguments.peers_dir,
         &arguments.dir,
         &Site::default(),
         &nats::LOG,
     )?;
-    field.contestants.push(Contestant {
+    systems.contestants.push(Contestant {
         name: "nats (sync always)",
         processes: processes.ids(),
         run: Box::new(nats::run),
         is_brief: true,
     });
-    field.others.push(("nats", Box::new(processes)));
+    systems.others.push(("nats", Box::new(processes)));
     Ok(())
 }
 
-/// Adds Kafka with the generator's own client, and librdkafka for both Kafka and us.
-pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+/// Starts Kafka and adds it to the comparison. Also adds runs that use librdkafka as the client,
+/// for both Kafka and Quorate.
+pub(super) fn add_kafka(
+    systems: &mut Systems,
+    arguments: &Arguments,
+) -> Result<(), Box<dyn Error>> {
     let (processes, servers) =
         kafka::start(&arguments.peers_dir, &arguments.dir, &Site::default())?;
     for (topic, name, flush_messages) in KAFKA_TOPICS {
         librdkafka::create_topic(&servers, topic, flush_messages)?;
-        field.contestants.push(Contestant {
+        systems.contestants.push(Contestant {
             name,
             processes: processes.ids(),
-            run: by_ring(servers.clone(), topic),
+            run: ring_client(servers.clone(), topic),
             is_brief: false,
         });
     }
-    let ours = field.servers.clone();
-    let voters = field.contestants[0].processes.clone();
+    let ours = systems.servers.clone();
+    let voters = systems.contestants[0].processes.clone();
     for (name, servers, topic, processes) in [
         ("quorate, librdkafka", ours, TOPIC, voters),
         (
@@ -95,18 +100,19 @@ pub(super) fn add_kafka(field: &mut Field, arguments: &Arguments) -> Result<(), 
             processes.ids(),
         ),
     ] {
-        field.contestants.push(Contestant {
+        systems.contestants.push(Contestant {
             name,
             processes,
             run: Box::new(move |plan| librdkafka::run(&servers, topic, plan)),
             is_brief: true,
         });
     }
-    field.others.push(("kafka", Box::new(processes)));
+    systems.others.push(("kafka", Box::new(processes)));
     Ok(())
 }
 
-/// Starts etcd and NATS for calls by key. The client of NATS makes only conditional puts.
+/// Starts etcd and NATS for the key-value benchmark. The NATS client supports only conditional
+/// puts.
 pub(crate) fn key_stores(peers: &Path, parent: &Path) -> Result<[System; 2], Box<dyn Error>> {
     let (etcd, endpoints) = etcd::start(peers, parent, &Site::default())?;
     let nats = nats::start(peers, parent, &Site::default(), &nats_keys::BUCKET)?;

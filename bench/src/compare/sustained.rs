@@ -1,6 +1,7 @@
-//! Throughput without a pause. It fills a disk, so each system is removed after its turn.
+//! Measures sustained throughput. This fills the disk, so each system's data is deleted after its
+//! run.
 
-use super::contestant::{Contestant, Field};
+use super::contestant::{Contestant, Systems};
 use super::{Arguments, Cell, Loop, Row, report};
 use crate::commit::Plan;
 use crate::commit::bandwidth;
@@ -10,11 +11,12 @@ use std::error::Error;
 use std::fs::File;
 use std::time::Duration;
 
-/// Commits in flight, and the bytes of each.
+/// The small-record load, as (commits in flight, record size in bytes).
 const SMALL: (usize, usize) = (1024, 256);
 const LARGE: (usize, usize) = (8, 1_000_000);
 
-/// Kafka needs librdkafka to combine small records. Large ones would pass etcd's quota.
+/// Returns the loads that suit the named system. Kafka needs librdkafka to batch small records, and
+/// large records would exceed etcd's quota.
 fn loads_of(name: &str) -> &'static [(usize, usize)] {
     match name {
         "quorate" | "nats (sync always)" => &[SMALL, LARGE],
@@ -26,24 +28,24 @@ fn loads_of(name: &str) -> &'static [(usize, usize)] {
 
 pub(super) fn measure(
     arguments: &Arguments,
-    mut field: Field,
+    mut systems: Systems,
     seconds: f64,
     rows: &mut Vec<Row>,
 ) -> Result<(), Box<dyn Error>> {
     let dir = arguments.dir.clone();
-    field.contestants.push(Contestant {
+    systems.contestants.push(Contestant {
         name: "floor",
         processes: Vec::new(),
         run: Box::new(move |plan| bandwidth::run(&dir, &Site::default(), plan)),
         is_brief: true,
     });
-    field.others.insert(1, ("floor", Box::new(())));
-    while let Some((system, nodes)) = field.others.pop() {
+    systems.others.insert(1, ("floor", Box::new(())));
+    while let Some((system, nodes)) = systems.others.pop() {
         for (clients, record_size) in [SMALL, LARGE] {
             let takes_part = |one: &&Contestant| {
                 one.name.starts_with(system) && loads_of(one.name).contains(&(clients, record_size))
             };
-            for one in field.contestants.iter().filter(takes_part) {
+            for one in systems.contestants.iter().filter(takes_part) {
                 let plan = Plan {
                     clients,
                     record_size,

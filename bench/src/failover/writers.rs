@@ -1,8 +1,8 @@
-//! A client at each voter that commits one record after the other, or is told that another leads.
+//! One continuously producing client per voter, used to detect when a new leader starts to commit.
 
 use crate::commit::leader;
 use crate::commit::load::batch;
-use crate::commit::session::{AnswerError, Session, Topic};
+use crate::commit::session::{ResponseError, Session, Topic};
 use crate::quorum::TOPIC;
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
@@ -16,41 +16,41 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Between a commit or a refusal and the next try: the CPUs are for those who elect a leader.
+/// The delay between a client's requests, which leaves CPU time for the election.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// How long a commit by somebody is waited for.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The maximum time to wait for an expected commit.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A commit, as its client learnt of it.
+/// An acknowledged commit, as observed by the client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Commit {
-    /// Who led it.
+    /// The ID of the leader that acknowledged the commit.
     pub(crate) voter: i32,
     pub(crate) base_offset: i64,
-    /// When it was asked for.
+    /// The time at which the request was sent.
     pub(crate) start: Instant,
-    /// When its response came.
+    /// The time at which the response arrived.
     pub(crate) at: Instant,
 }
 
-/// Another voter leads commits.
+/// A change of leader, as observed by the clients.
 pub(super) struct Change {
-    /// Its first commit.
+    /// The time of the new leader's first commit.
     pub(super) at: Instant,
-    /// The last commit of its predecessor, or since when it was looked for.
+    /// The time of the old leader's last commit, or the start of the observation if it made none.
     pub(super) last_before: Instant,
 }
 
-/// The clients. They end with this value.
+/// A handle to the client threads, which stop when it is dropped.
 pub(crate) struct Writers {
     commits: Receiver<Commit>,
     stop: Arc<AtomicBool>,
 }
 
 impl Writers {
-    /// One for each of the voters, given by id and client address, with values of `record_size`
-    /// bytes.
+    /// Starts a client thread for each `(id, address)` in `voters`, producing values of
+    /// `record_size` bytes.
     pub(crate) fn start(
         voters: &[(i32, String)],
         record_size: usize,
@@ -74,14 +74,15 @@ impl Writers {
         Ok(Writers { commits, stop })
     }
 
-    /// Waits until a commit that `voter` led is news.
+    /// Blocks until `voter` acknowledges a new commit.
     pub(super) fn wait_for_commit_of(&mut self, voter: i32) -> Result<(), Box<dyn Error>> {
         let now = Instant::now();
         self.next_commit(|commit| commit.voter == voter && commit.at > now)?;
         Ok(())
     }
 
-    /// The first commit after `start` that another voter than `leader` led.
+    /// Waits for the first commit after `start` that is acknowledged by a voter other than
+    /// `leader`.
     pub(super) fn next_change_from(
         &mut self,
         leader: i32,
@@ -100,7 +101,7 @@ impl Writers {
         }
     }
 
-    /// All that were made since the last look.
+    /// Removes and returns all queued commits, without blocking.
     pub(crate) fn drain(&self) -> Vec<Commit> {
         self.commits.try_iter().collect()
     }
@@ -109,11 +110,11 @@ impl Writers {
         &mut self,
         is_meant: impl Fn(&Commit) -> bool,
     ) -> Result<Commit, Box<dyn Error>> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let left = end.saturating_duration_since(Instant::now());
             let commit = self.commits.recv_timeout(left);
-            let commit = commit.map_err(|_| format!("no matching commit within {PATIENCE:?}"))?;
+            let commit = commit.map_err(|_| format!("no matching commit within {TIMEOUT:?}"))?;
             if is_meant(&commit) {
                 return Ok(commit);
             }
@@ -137,10 +138,10 @@ struct Writer {
 }
 
 impl Writer {
-    /// Goes on through the death of its voter.
+    /// Produces records until stopped, reconnecting whenever the connection fails.
     fn run(&self) {
         while !self.stop.load(Ordering::Acquire) {
-            // Whatever it was, the response is to connect again.
+            // Every error is handled by reconnecting.
             let _ = self.write_until_it_breaks();
             thread::sleep(PAUSE);
         }
@@ -176,7 +177,8 @@ pub(crate) fn open(address: &str, session: &mut Session) -> Result<TcpStream, Bo
     Ok(stream)
 }
 
-/// Waits for the response. None: another voter leads.
+/// Waits for a Produce response and returns its base offset, or `None` if the server is not the
+/// leader.
 pub(crate) fn committed(
     stream: &mut TcpStream,
     session: &mut Session,
@@ -186,9 +188,9 @@ pub(crate) fn committed(
             Ok(Some(committed)) => return Ok(Some(committed.base_offset)),
             Ok(None) => exchange(stream, session)?,
             Err(error) => {
-                let refusal = error.downcast::<AnswerError>()?;
+                let refusal = error.downcast::<ResponseError>()?;
                 return match *refusal {
-                    AnswerError::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER) => Ok(None),
+                    ResponseError::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER) => Ok(None),
                     other => Err(other.into()),
                 };
             }
@@ -196,7 +198,7 @@ pub(crate) fn committed(
     }
 }
 
-/// Sends what is to be sent and takes in what comes.
+/// Writes any pending output to `stream`, then blocks for one read.
 fn exchange(stream: &mut TcpStream, session: &mut Session) -> Result<(), Box<dyn Error>> {
     if let Some(output) = session.take_output() {
         stream.write_all(&output)?;

@@ -1,7 +1,8 @@
-//! What the floor may be at most: three writers that flush at the same time, and two round trips on
-//! loopback, with some room. A floor above it did not try hard enough, and compares with nothing.
+//! A sanity check for the `floor` benchmark. The floor should not exceed one flush by three
+//! concurrent writers plus two loopback round trips, with a 15% margin. A slower result is not a
+//! valid baseline.
 
-use super::{ANSWER_BYTES, FRAME_BYTES, disk};
+use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
 use crate::latency::Latencies;
 use std::error::Error;
 use std::io::{self, Read, Write};
@@ -11,21 +12,21 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long each of the two is measured.
+/// The duration of the flush measurement and of the round-trip measurement.
 const MEASURED: Duration = Duration::from_millis(700);
 
 const WRITERS: usize = 3;
 
-const ROOM: f64 = 1.15;
+const MARGIN: f64 = 1.15;
 
-/// The bound, in microseconds.
+/// Measures the highest plausible baseline latency for this machine, in microseconds.
 pub(super) fn measure_us(dir: &Path) -> Result<f64, Box<dyn Error>> {
     let flush = flushes(dir)?.quantile_us(0.5);
     let round_trip = round_trips()?.quantile_us(0.5);
-    Ok(ROOM * (flush + 2.0 * round_trip))
+    Ok(MARGIN * (flush + 2.0 * round_trip))
 }
 
-/// Writes of one block, each flushed, by three threads with a file each.
+/// Measures the latency of writing and flushing one block, with three threads on separate files.
 fn flushes(dir: &Path) -> Result<Latencies, Box<dyn Error>> {
     let files = (0..WRITERS).map(|_| disk::prepare(dir));
     let files = files.collect::<Result<Vec<_>, _>>()?;
@@ -47,7 +48,7 @@ fn flushes(dir: &Path) -> Result<Latencies, Box<dyn Error>> {
     })
 }
 
-/// A frame there and a response back.
+/// Measures the round-trip time of a frame over loopback TCP.
 fn round_trips() -> io::Result<Latencies> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut client = TcpStream::connect(listener.local_addr()?)?;
@@ -55,15 +56,15 @@ fn round_trips() -> io::Result<Latencies> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     thread::spawn(move || {
-        // Until the client is gone.
+        // Respond until the client disconnects.
         let mut frame = [0; FRAME_BYTES];
         while server.read_exact(&mut frame).is_ok() {
-            let _ = server.write_all(&frame[..ANSWER_BYTES]);
+            let _ = server.write_all(&frame[..RESPONSE_BYTES]);
         }
     });
     repeat(|_| {
         client.write_all(&[0; FRAME_BYTES])?;
-        client.read_exact(&mut [0; ANSWER_BYTES])
+        client.read_exact(&mut [0; RESPONSE_BYTES])
     })
 }
 

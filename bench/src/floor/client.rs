@@ -1,7 +1,7 @@
-//! The floor's client: one frame at a time, from sending to its response.
+//! The client of the `floor` benchmark, which sends one frame at a time and times each response.
 
 use super::way::Way;
-use super::{ANSWER_BYTES, FRAME_BYTES};
+use super::{FRAME_BYTES, RESPONSE_BYTES};
 use crate::latency::Latencies;
 use std::error::Error;
 use std::io::{self, ErrorKind, Read, Write};
@@ -9,11 +9,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long it commits before the clock counts.
+/// The time for which the client runs before latencies are recorded.
 const WARM_UP: Duration = Duration::from_millis(200);
 
-/// Longest wait for a response.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The maximum time to wait for a response.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Commits against the leader at `address` for `duration`.
 pub(crate) fn measure(
@@ -22,7 +22,7 @@ pub(crate) fn measure(
     duration: Duration,
 ) -> Result<Latencies, Box<dyn Error>> {
     let way = *way;
-    // A thread of its own, since it may be bound to a processor and the next way to another.
+    // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
     let client = thread::spawn(move || commit_for(address, &way, duration));
     let latencies = client.join().map_err(|_| "the floor's client panicked")??;
     Ok(latencies)
@@ -34,7 +34,7 @@ fn commit_for(address: SocketAddr, way: &Way, duration: Duration) -> io::Result<
     }
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_nonblocking(way.spin)?;
     let mut latencies = Latencies::new();
     let mut now = Instant::now();
@@ -44,7 +44,7 @@ fn commit_for(address: SocketAddr, way: &Way, duration: Duration) -> io::Result<
         if start >= window.end {
             break;
         }
-        commit(&mut stream, number)?;
+        commit(&mut stream, number, start + TIMEOUT)?;
         now = Instant::now();
         if start >= window.start {
             latencies.record(now - start);
@@ -53,12 +53,12 @@ fn commit_for(address: SocketAddr, way: &Way, duration: Duration) -> io::Result<
     Ok(latencies)
 }
 
-fn commit(stream: &mut TcpStream, number: u64) -> io::Result<()> {
+fn commit(stream: &mut TcpStream, number: u64, deadline: Instant) -> io::Result<()> {
     let mut frame = [0; FRAME_BYTES];
     frame[..8].copy_from_slice(&number.to_le_bytes());
     stream.write_all(&frame)?;
-    let mut response = [0; ANSWER_BYTES];
-    read_exact_spinning(stream, &mut response)?;
+    let mut response = [0; RESPONSE_BYTES];
+    read_exact_spinning(stream, &mut response, deadline)?;
     let answered = u64::from_le_bytes(response);
     if answered != number {
         return Err(io::Error::other(format!(
@@ -68,15 +68,38 @@ fn commit(stream: &mut TcpStream, number: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// `read_exact`, which on a non-blocking stream tries again and again.
-fn read_exact_spinning(stream: &mut TcpStream, mut rest: &mut [u8]) -> io::Result<()> {
+/// Fills `rest` like `read_exact`, but busy-waits until `deadline` if the stream has no data.
+fn read_exact_spinning(
+    stream: &mut TcpStream,
+    mut rest: &mut [u8],
+    deadline: Instant,
+) -> io::Result<()> {
     while !rest.is_empty() {
         match stream.read(rest) {
             Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
             Ok(count) => rest = &mut rest[count..],
-            Err(error) if error.kind() == ErrorKind::WouldBlock => std::hint::spin_loop(),
-            Err(error) => return Err(error),
+            Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
+            Err(_) if Instant::now() < deadline => std::hint::spin_loop(),
+            Err(_) => {
+                let text = format!("the floor's leader did not respond within {TIMEOUT:?}");
+                return Err(io::Error::new(ErrorKind::TimedOut, text));
+            }
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_commit_to_a_silent_leader_times_out() {
+        let leader = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut stream = TcpStream::connect(leader.local_addr().unwrap()).unwrap();
+        stream.set_nonblocking(true).unwrap();
+        let error = commit(&mut stream, 1, Instant::now()).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::TimedOut);
+    }
 }

@@ -1,9 +1,10 @@
-//! A member as one thread of plain system calls: read, forward, write, flush, answer.
+//! A `floor` member that reads, forwards, writes, flushes and responds with blocking system calls
+//! on one thread.
 //!
-//! The leader's own flush is always among the two it waits for, since the thread is in it.
+//! Because the thread blocks in its flush, the leader's own flush is always part of the majority.
 
 use super::quorum::Quorum;
-use super::{ANSWER_BYTES, FRAME_BYTES, disk};
+use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
 use rustix::event::{PollFd, PollFlags, poll};
 use std::error::Error;
 use std::io::{self, Read, Write};
@@ -11,14 +12,15 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// A member's connections before it serves.
+/// A member's listener and its connections to the followers.
 pub(crate) struct Sockets {
     pub(crate) listener: TcpListener,
     pub(crate) followers: Vec<TcpStream>,
 }
 
 impl Sockets {
-    /// Says where this member listens, now that it can serve, and waits for its one upstream.
+    /// Prints the listening address to signal readiness, then accepts the single upstream
+    /// connection.
     pub(crate) fn accept(&self) -> io::Result<TcpStream> {
         println!("{}", self.listener.local_addr()?);
         let upstream = self.listener.accept()?.0;
@@ -27,7 +29,7 @@ impl Sockets {
     }
 }
 
-/// Connects to the followers and opens a port.
+/// Connects to the followers and binds a listener on a free port.
 pub(crate) fn connect(followers: &[SocketAddr]) -> io::Result<Sockets> {
     let connect = |address| -> io::Result<TcpStream> {
         let stream = TcpStream::connect(address)?;
@@ -41,7 +43,7 @@ pub(crate) fn connect(followers: &[SocketAddr]) -> io::Result<Sockets> {
     })
 }
 
-/// Serves until the upstream closes, which is an error of that kind.
+/// Serves frames until the upstream connection closes, which is returned as an I/O error.
 pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Result<(), Box<dyn Error>> {
     let file = disk::prepare(dir)?;
     let mut upstream = sockets.accept()?;
@@ -77,7 +79,7 @@ fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Result<(), 
         .enumerate()
         .filter(|(_, readable)| **readable)
     {
-        let mut response = [0; ANSWER_BYTES];
+        let mut response = [0; RESPONSE_BYTES];
         followers[index].read_exact(&mut response)?;
         quorum.on_flushed(1 + index, u64::from_le_bytes(response));
     }

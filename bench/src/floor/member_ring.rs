@@ -1,9 +1,9 @@
-//! A member on one io_uring: forwards are submitted ahead of its own write, and any two flushes
-//! answer, whether its own is among them or not.
+//! A `floor` member on io_uring. The leader forwards each frame before its own write, and responds
+//! after any two flushes, even if its own is still pending.
 
 use super::member_blocking::Sockets;
 use super::quorum::Quorum;
-use super::{ANSWER_BYTES, FRAME_BYTES, disk};
+use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
 use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
 use std::error::Error;
 use std::io;
@@ -12,10 +12,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// As long as a flush takes, at most: a longer spin would only heat the processor.
+/// The time to busy-poll before sleeping. Spinning for longer than a flush would only waste CPU.
 const SPIN: Duration = Duration::from_micros(50);
 
-/// User data of receives is the peer's index: 0 the upstream, from 1 on the followers.
+/// The peer index of the upstream connection. Followers start at 1, and receives use the index as
+/// their completion tag.
 const UPSTREAM: usize = 0;
 const SENT: u64 = 1000;
 const DISK: u64 = 1001;
@@ -25,7 +26,7 @@ struct Member {
     peers: Vec<Arc<OwnedFd>>,
     file: Arc<OwnedFd>,
     quorum: Quorum,
-    /// Highest number received, written, answered.
+    /// The highest frame number received.
     received: u64,
     in_disk: Option<u64>,
     answered: u64,
@@ -118,7 +119,7 @@ impl Member {
         let size = if peer == UPSTREAM {
             FRAME_BYTES
         } else {
-            ANSWER_BYTES
+            RESPONSE_BYTES
         };
         let whole = buf.len() / size * size;
         for message in buf[..whole].chunks_exact(size) {
@@ -134,7 +135,8 @@ impl Member {
         self.receive(peer, buf);
     }
 
-    /// One write and flush at a time; what comes meanwhile goes with the next.
+    /// Writes and flushes the newest frame, unless a write is in flight. Frames that arrive in the
+    /// meantime share the next write.
     fn write_received(&mut self) {
         if self.in_disk.is_none() && self.received > self.quorum.flushed_by(0) {
             let number = self.received;

@@ -1,4 +1,5 @@
-//! The full list and the backup. Both have a thread of their own, so that they delay no other call.
+//! The full list and the backup. Each runs on its own thread, so that it does not delay the load
+//! generator.
 
 use super::link::{Endpoints, Link, range_of};
 use crate::key_calls::{Outcome, block_on};
@@ -6,12 +7,13 @@ use quorate_etcd::api::messages::{Empty, RangeResponse, SnapshotResponse};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// As an API server that starts.
+/// The page size of a full list, matching that of a starting API server.
 const PAGE_KEYS: i64 = 10_000;
 const PAGE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs `work` with a connection to a follower, if there is one. The work ends with this future.
-async fn apart<T: Send + 'static>(
+/// Runs `work` on a separate thread, connected to a follower if there is one. Dropping the future
+/// cancels the work.
+async fn on_own_thread<T: Send + 'static>(
     endpoints: &Endpoints,
     work: impl AsyncFnOnce(Link) -> Outcome<T> + Send + 'static,
 ) -> Outcome<T> {
@@ -33,7 +35,7 @@ async fn apart<T: Send + 'static>(
 
 /// Lists all prefixes at one revision, and returns the number of their keys.
 pub(super) async fn list(endpoints: &Endpoints, prefixes: [String; 4]) -> Outcome<u64> {
-    apart(endpoints, async move |link: Link| {
+    on_own_thread(endpoints, async move |link: Link| {
         let (mut revision, mut total) = (0, 0);
         for prefix in prefixes {
             let (mut request, mut count, mut listed) = (range_of(&prefix), None, 0);
@@ -62,7 +64,7 @@ pub(super) async fn list(endpoints: &Endpoints, prefixes: [String; 4]) -> Outcom
 
 /// Receives a backup without storing it, and returns its size.
 pub(super) async fn backup(endpoints: &Endpoints) -> Outcome<u64> {
-    apart(endpoints, async |link: Link| {
+    on_own_thread(endpoints, async |link: Link| {
         let mut stream = link.client().await?.open("Maintenance/Snapshot").await?;
         stream.send(&Empty {}, true);
         let mut bytes = 0;

@@ -1,17 +1,16 @@
-//! The members that the command starts itself: their resources, a kill, and a replacement.
+//! Starts, monitors, kills and replaces the members of a cluster that the benchmark runs itself.
 
 use super::arguments::{ETCD_SETTINGS, Own, System};
 use super::link::{Endpoints, greet, member_id};
 use crate::compare::peers::grpc;
 use crate::key_calls::Outcome;
 use crate::meter::{Meter, number_after};
-use crate::processes::{Processes, brought};
+use crate::processes::{Processes, peer_file};
 use crate::site::Site;
 use crate::volumes::disks::Volumes;
 use quorate_client::ListenerKind;
 use quorate_etcd::api::messages::{Done, Empty, MemberListResponse, RangeRequest};
 use quorate_etcd::tls::Files;
-use quorate_testbed::PortBlock;
 use rustix::process::Signal;
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -25,7 +24,7 @@ const PEER_PORT_DISTANCE: u16 = 100;
 const POLL: Duration = Duration::from_millis(50);
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 
-/// The run ends before the machine has less memory or disk space left.
+/// The minimum free memory and free disk space. The run aborts if either falls below this.
 const RESERVE_BYTES: f64 = 1e9;
 
 const LIST: &str = "/etcdserverpb.Cluster/MemberList";
@@ -50,10 +49,10 @@ struct MemberId {
 
 #[derive(Clone, Copy)]
 struct Member {
-    /// Its place among the processes.
+    /// The member's index in the process list, which also determines its name and ports.
     number: u16,
     volume: usize,
-    /// Where the other members reach it.
+    /// The peer address advertised to the other members.
     peer: SocketAddr,
 }
 
@@ -69,18 +68,17 @@ pub(super) struct Members {
     flags: Vec<String>,
     site: Site,
     running: RefCell<Vec<Member>>,
-    /// The last error of a step that is being repeated.
-    pub(super) obstacle: Cell<Option<String>>,
-    /// The processes must end before their volumes and ports are released.
+    /// The last error of the operation being retried, reported if the run times out.
+    pub(super) last_error: Cell<Option<String>>,
+    /// The member processes. They are declared before the volumes so that they are dropped first.
     processes: RefCell<Processes>,
     _volumes: Option<Volumes>,
-    ports: PortBlock,
 }
 
 fn program(own: &Own) -> Outcome<PathBuf> {
     let program = match (&own.program, own.system) {
         (Some(program), _) => program.clone(),
-        (None, System::Etcd) => brought(&own.peers_dir, "etcd")?,
+        (None, System::Etcd) => peer_file(&own.peers_dir, "etcd")?,
         (None, System::QuorateEtcd) => std::env::current_exe()?.with_file_name("quorate-etcd"),
     };
     let advice = "Build it with `cargo build --release -p quorate-etcd`, or correct --program";
@@ -114,10 +112,9 @@ impl Members {
             flags,
             site,
             running: RefCell::default(),
-            obstacle: Cell::default(),
-            processes: RefCell::new(Processes::new(&own.dir, own.system.name())?),
+            last_error: Cell::default(),
+            processes: RefCell::new(Processes::new(&own.dir)?),
             _volumes: volumes,
-            ports: PortBlock::acquire()?,
         };
         let all = (0..own.members).map(|number| members.plan(number, number.into()));
         let all = all.collect::<Outcome<Vec<_>>>()?;
@@ -131,21 +128,25 @@ impl Members {
         Ok(Member {
             number,
             volume,
-            peer: self.site.distant(self.peer_port(number))?,
+            peer: self.site.peer_address(self.peer_port(number))?,
         })
     }
 
+    fn base_port(&self) -> u16 {
+        self.processes.borrow().cluster.base_port()
+    }
+
     fn peer_port(&self, number: u16) -> u16 {
-        self.ports.base() + PEER_PORT_DISTANCE + number
+        self.base_port() + PEER_PORT_DISTANCE + number
     }
 
     fn address(&self, member: Member) -> String {
-        format!("127.0.0.1:{}", self.ports.base() + member.number)
+        format!("127.0.0.1:{}", self.base_port() + member.number)
     }
 
     fn volume(&self, index: usize) -> PathBuf {
         let processes = self.processes.borrow();
-        self.site.dir(index, &processes.directory).to_owned()
+        self.site.dir(index, processes.directory()).to_owned()
     }
 
     fn data_dir(&self, member: Member) -> PathBuf {
@@ -166,7 +167,7 @@ impl Members {
         command.args(["--initial-cluster", &cluster.join(",")]);
         command.args(["--initial-cluster-state", state]);
         command.args(&self.flags);
-        self.processes.borrow_mut().start(&member.name(), command)?;
+        self.processes.borrow_mut().start(command)?;
         self.running.borrow_mut().push(member);
         Ok(())
     }
@@ -182,22 +183,23 @@ impl Members {
         }
     }
 
-    /// Repeats a step until it succeeds. The run's own limit ends the wait.
+    /// Retries `step` until it succeeds. Only the run's overall time limit bounds the wait.
     async fn until<T>(&self, step: impl AsyncFn() -> Outcome<T>) -> T {
         loop {
             match timeout(ATTEMPT_LIMIT, step()).await {
                 Ok(Ok(result)) => {
-                    self.obstacle.set(None);
+                    self.last_error.set(None);
                     return result;
                 }
-                Ok(Err(error)) => self.obstacle.set(Some(error.to_string())),
-                Err(_) => self.obstacle.set(Some("no response".to_owned())),
+                Ok(Err(error)) => self.last_error.set(Some(error.to_string())),
+                Err(_) => self.last_error.set(Some("no response".to_owned())),
             }
             sleep(POLL).await;
         }
     }
 
-    /// The id of a member, if it votes and serves a linearizable read.
+    /// Returns the ID of `member`, or an error if it is still a learner or cannot serve a
+    /// linearizable read.
     async fn voter_id(&self, member: Member) -> Outcome<u64> {
         let (client, status) = greet(&self.address(member), &Files::default()).await?;
         if status.is_learner {
@@ -217,12 +219,13 @@ impl Members {
         }
     }
 
-    /// Waits a few seconds at most, until the members have written what a load has left behind.
+    /// Waits up to a few seconds for the members to finish their background writes.
     pub(super) fn settle(&self) -> Outcome<()> {
-        Meter::new(self.processes.borrow().ids(), &self.volume(0))?.wait_until_still()
+        Meter::new(self.processes.borrow().ids(), &self.volume(0))?.wait_until_idle()
     }
 
-    /// The bytes that the disks have got, for each member. Not each file system has a device.
+    /// Returns the average bytes written to disk per member, or `None` if the file system has no
+    /// block device statistics.
     pub(super) fn disk_bytes(&self) -> Option<f64> {
         let members = self.running.borrow().len();
         let of_disk = |index| {
@@ -233,9 +236,9 @@ impl Members {
         Some((0..disks).map(of_disk).sum::<Option<f64>>()? / members as f64)
     }
 
-    /// The resident and the anonymous MiB of the largest member.
+    /// Returns the largest resident and anonymous memory sizes among the members, in MiB.
     ///
-    /// Fails if a member has ended, or if the machine runs out of memory or disk space.
+    /// Fails if a member has exited, or if the machine is running out of memory or disk space.
     pub(super) fn inspect(&self) -> Outcome<[f64; 2]> {
         let (processes, mut largest) = (self.processes.borrow(), [0.0_f64; 2]);
         let ids = processes.ids();
@@ -244,10 +247,9 @@ impl Members {
                 fs::read_to_string(format!("/proc/{}/status", ids[member.number as usize]))?;
             for (largest, name) in largest.iter_mut().zip(["VmRSS:", "RssAnon:"]) {
                 let Ok(kib) = number_after(&status, name) else {
-                    let log = fs::read_to_string(processes.log(&member.name()))?;
-                    let last = log.lines().next_back().unwrap_or("none");
-                    let name = member.name();
-                    return Err(format!("member {name} has ended. Its last line: {last}").into());
+                    return processes
+                        .cluster
+                        .fail(&format!("member {} has ended", member.name()));
                 };
                 *largest = largest.max(kib / 1024.0);
             }
@@ -265,7 +267,7 @@ impl Members {
         Ok(largest)
     }
 
-    /// The member that leads now.
+    /// Waits for a leader and returns it as the member to kill.
     pub(super) async fn leader(&self) -> Lost {
         self.until(async || {
             let index = self.endpoints().leader().await.ok_or("no member leads")?;
@@ -279,19 +281,18 @@ impl Members {
     pub(super) fn kill(&self, lost: &Lost) -> Outcome<()> {
         let number = lost.member.number;
         self.running.borrow_mut().retain(|one| one.number != number);
-        Ok(self
-            .processes
-            .borrow()
-            .signal(number.into(), Signal::KILL)?)
+        let processes = self.processes.borrow();
+        processes.cluster.signal(number.into(), Signal::KILL)
     }
 
-    /// Makes room for the new member, which takes the same volume.
+    /// Deletes the killed member's data, to free its volume for the replacement.
     pub(super) async fn erase(&self, lost: &Lost) -> Outcome<()> {
         let dir = self.data_dir(lost.member);
         Ok(tokio::task::spawn_blocking(|| fs::remove_dir_all(dir)).await??)
     }
 
-    /// Starts an empty member, and returns when it votes in place of the lost one and serves reads.
+    /// Replaces the killed member with an empty one, and waits until the new member is a voter and
+    /// serves reads.
     pub(super) async fn replace(&self, lost: &Lost) -> Outcome<()> {
         let number = self.processes.borrow().ids().len() as u16;
         let new = self.plan(number, lost.member.volume)?;
@@ -314,7 +315,8 @@ impl Members {
         Ok(())
     }
 
-    /// As `quorate quorum reassign --wait`, but it fails until the voters have changed.
+    /// Requests that `all` become the voters. Returns an error until the reassignment has
+    /// completed, so that the caller can poll it.
     async fn reassign(&self, all: &[Member]) -> Outcome<()> {
         let id = |member: &Member| quorate_etcd::start::cluster::node_id(&member.name());
         let ids = Vec::from_iter(all.iter().map(id));
@@ -341,7 +343,8 @@ impl Member {
     }
 }
 
-/// Removes etcd's member `old`, adds a learner, and returns its id. It can be repeated.
+/// Removes the etcd member `old`, adds `new` as a learner, and returns the learner's ID. Safe to
+/// retry.
 async fn swap(survivor: &str, old: u64, new: Member) -> Outcome<u64> {
     let (connection, peer_urls) = (grpc::connect(survivor).await?, vec![new.peer_url()]);
     loop {
@@ -360,7 +363,7 @@ async fn swap(survivor: &str, old: u64, new: Member) -> Outcome<u64> {
     }
 }
 
-/// etcd refuses this until the learner has caught up.
+/// Promotes an etcd learner to a voter. Fails until the learner has caught up.
 async fn promote(survivor: &str, id: u64) -> Outcome<()> {
     let connection = grpc::connect(survivor).await?;
     let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;

@@ -1,4 +1,5 @@
-//! Leads a run through its phases, or a search through its steps.
+//! Runs the phases of the benchmark, or searches for the largest cluster that meets the latency
+//! goal.
 
 use super::arguments::Arguments;
 use super::figures::{Figures, GOAL_MS, shown};
@@ -11,7 +12,7 @@ use super::traffic::Traffic;
 use super::{bulk, timeline, watches};
 use crate::key_calls::{Outcome, block_on};
 use crate::meter::cpu_s;
-use crate::told::tell;
+use crate::output::print_line;
 use quorate_etcd::api::error::OUT_OF_RANGE;
 use quorate_etcd::api::messages::{Done, Revision};
 use quorate_etcd::tls::Files;
@@ -24,16 +25,19 @@ use tokio::time::{sleep, timeout};
 const TICK: Duration = Duration::from_millis(200);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
-/// The time for the last responses, and for the last events.
+/// The maximum time to wait for outstanding responses, and then for watch events, after the load
+/// stops.
 const DRAIN_LIMIT: Duration = Duration::from_secs(15);
 
-/// More waiting calls would only exhaust the generator's memory.
+/// The number of outstanding calls above which the run aborts, so that the generator does not run
+/// out of memory.
 const WAITING_MAX: u64 = 100_000;
 
-/// A short step can meet a single stall, so each size gets a second chance.
+/// The number of attempts per cluster size in a search, because a single stall can fail a short
+/// run.
 const TRIES: usize = 2;
 
-/// The largest quota that etcd suggests. Larger stores get more.
+/// The minimum storage quota given to the members. It is the largest quota that etcd recommends.
 const QUOTA_BYTES_MIN: f64 = (8_u64 << 30) as f64;
 
 struct Scenario<'a> {
@@ -42,11 +46,11 @@ struct Scenario<'a> {
     endpoints: Endpoints,
     objects: Rc<Objects>,
     deadline: Instant,
-    /// For progress lines and errors.
+    /// The name of the current phase, shown in progress lines and errors.
     phase: Cell<&'static str>,
 }
 
-/// One row for a run, or one for each step of a search. A failed row is the last.
+/// Runs the benchmark and returns one result per run or search step, stopping at the first failure.
 pub(super) fn measure(arguments: &Arguments) -> Outcome<Vec<Figures>> {
     if !arguments.nodes.is_sorted_by(|one, next| one < next) {
         return Err("the numbers of --nodes must rise, because the store only grows".into());
@@ -145,7 +149,8 @@ impl Scenario<'_> {
         self.arguments.nodes.len() > 1
     }
 
-    /// The members, if one of them can be killed.
+    /// Returns the members if the benchmark started more than one itself, so that one can be
+    /// killed.
     fn quorum(&self) -> Option<&Members> {
         self.members
             .as_ref()
@@ -154,7 +159,7 @@ impl Scenario<'_> {
 
     fn announce(&self) {
         let seconds = u32::from(self.arguments.phase_seconds);
-        let say = |words: &str| tell(self.arguments.json, words);
+        let say = |words: &str| print_line(self.arguments.json, words);
         if self.is_search() {
             return say(&format!(
                 "The load is a model. Each size runs for {seconds} s, without Compact or faults."
@@ -200,11 +205,12 @@ impl Scenario<'_> {
         let largest = steps.iter().rfind(|step| step.holds());
         let largest = largest.map_or("none".to_owned(), |step| format!("{} nodes", step.nodes));
         let words = format!("The largest size with a p99 of writes under {GOAL_MS} ms: {largest}");
-        tell(self.arguments.json, words);
+        print_line(self.arguments.json, words);
         Ok(steps)
     }
 
-    /// Grows the store to this load, and runs it. A failure of the store is part of the figures.
+    /// Creates the objects for `load` and runs it. A failure of the store is recorded in the
+    /// results instead of being returned as an error.
     async fn step(&self, load: &Load) -> Outcome<Figures> {
         let system = self
             .members
@@ -225,7 +231,7 @@ impl Scenario<'_> {
                 }
             }
         }
-        tell(self.arguments.json, figures.text());
+        print_line(self.arguments.json, figures.text());
         Ok(figures)
     }
 
@@ -242,7 +248,7 @@ impl Scenario<'_> {
         self.objects.grow(&self.endpoints, load).await?;
         (figures.live_mb, figures.load_s) = (Some(live_mb), seconds_since(start));
         if let Some(members) = &self.members {
-            // Without a device to look at, the run begins at once.
+            // If there is no block device to monitor, start without waiting.
             let _ = members.settle();
         }
         Ok(Traffic::new(&self.endpoints, &self.objects, load).await?)
@@ -250,7 +256,7 @@ impl Scenario<'_> {
 
     /// Sends the load through all phases, and checks the watches.
     async fn run(&self, traffic: &Rc<Traffic>, figures: &mut Figures) -> Result<(), String> {
-        // The threads of volumes and relays belong to this process too.
+        // Measure only this thread, because modelled volumes and relays run in the same process.
         let cpu = || cpu_s("thread-self").unwrap_or(0.0);
         let (cpu_before, _watches) = (cpu(), watches::start(traffic));
         let mut sender = spawn_local(Rc::clone(traffic).send());
@@ -279,7 +285,8 @@ impl Scenario<'_> {
         checked.and(ran).and(caught_up)
     }
 
-    /// One phase. It ends early once its p99 cannot meet the goal.
+    /// Runs a single steady phase, and ends it early once the p99 latency can no longer meet the
+    /// goal or too many calls are waiting.
     async fn steady(&self, traffic: &Traffic) {
         let seconds = self.arguments.phase_seconds;
         let (end, rate) = (WARM_UP + self.phase_length(), traffic.load.writes_per_s());
@@ -297,7 +304,8 @@ impl Scenario<'_> {
         Duration::from_secs(self.arguments.phase_seconds.into())
     }
 
-    /// Does the work of a phase and waits for its end. Also returns the seconds of the work.
+    /// Runs `work` as a named phase, then waits out the minimum phase length. Returns the work's
+    /// result and duration in seconds.
     async fn phase<T>(
         &self,
         traffic: &Traffic,
@@ -364,7 +372,8 @@ impl Scenario<'_> {
             .1)
     }
 
-    /// Compacts up to the revision of the previous call, as Kubernetes does. Returns the next one.
+    /// Compacts the history up to `revision`. Returns the current revision, which the next
+    /// compaction uses, as in Kubernetes.
     async fn compact(&self, traffic: &Traffic, link: &Link, revision: i64) -> Outcome<i64> {
         let next = self.revision(link).await?;
         // A store may cancel a watch that is behind the compaction. That would hide missed events.
@@ -374,13 +383,14 @@ impl Scenario<'_> {
             .call::<Done>("KV/Compact", &Revision { revision })
             .await
         {
-            // An earlier attempt has done it.
+            // `OUT_OF_RANGE` means that an earlier attempt already succeeded.
             Err(error) if error.code != OUT_OF_RANGE => Err(error.into()),
             _ => Ok(next),
         }
     }
 
-    /// Ends the work at the time limit, or when a member or the machine fails.
+    /// Runs `work`, but aborts it at the time limit, on a member failure, or when resources run
+    /// out.
     async fn bounded<T>(
         &self,
         traffic: Option<&Traffic>,
@@ -415,10 +425,10 @@ impl Scenario<'_> {
             }
             sleep(TICK).await;
         }
-        let obstacle = self.members.as_ref().and_then(|all| all.obstacle.take());
-        let obstacle = obstacle.map_or(String::new(), |error| format!(" ({error})"));
+        let last_error = self.members.as_ref().and_then(|all| all.last_error.take());
+        let last_error = last_error.map_or(String::new(), |error| format!(" ({error})"));
         let seconds = self.arguments.limit_seconds;
-        Err(format!("the run has reached its --limit-seconds of {seconds}{obstacle}").into())
+        Err(format!("the run has reached its --limit-seconds of {seconds}{last_error}").into())
     }
 
     fn show_progress(&self, traffic: Option<&Traffic>, shown_writes: &mut usize) {

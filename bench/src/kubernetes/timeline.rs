@@ -1,14 +1,14 @@
-//! Writes the course of a run, or of a search, as a CSV file and a plot.
+//! Writes the timeline of a run, or the steps of a search, as a CSV file and a plot.
 
 use super::figures::Figures;
 use super::record::{Record, Span, spread};
 use crate::key_calls::Outcome;
-use crate::report::plot::{self, Series, Words};
+use crate::report::plot::{self, Labels, Series};
 use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
 
-/// The calls that were planned in one second.
+/// Statistics for the calls scheduled within one second of the run.
 #[derive(Serialize)]
 struct Second {
     second: u64,
@@ -84,7 +84,7 @@ pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcom
         line("writes: p50", |row| row.write_p50_ms),
         line("delay of the generator: max", |row| row.late_max_ms),
     ];
-    let words = Words {
+    let words = Labels {
         caption: &format!("{}, {} nodes", figures.system, figures.nodes),
         x: "planned time, s",
         y: "ms",
@@ -104,7 +104,7 @@ pub(super) fn write_search(out: &str, steps: &[Figures]) -> Outcome<()> {
         line("watch delay", |step| step.watch_p99_ms),
         line("delay of the generator", |step| step.late_p99_ms),
     ];
-    let words = Words {
+    let words = Labels {
         caption: steps.first().map_or("", |step| &step.system),
         x: "nodes",
         y: "p99, ms",

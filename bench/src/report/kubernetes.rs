@@ -19,7 +19,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-/// The time for all parts. Their cleanup may add some seconds.
+/// The time budget for the whole report, in seconds. Cleanup may add a few more.
 const BUDGET_S: f64 = 1290.0;
 const LIMIT_MIN_S: f64 = 30.0;
 
@@ -30,21 +30,21 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         !arguments.redraw && (named.is_empty() || named.contains(part))
     };
     let due = Vec::from_iter(Part::value_variants().iter().copied().filter(is_wanted));
-    let origins_path = report.beside("parts", "csv");
+    let origins_path = report.file_path("parts", "csv");
     let mut origins: Vec<Origin> = read(&origins_path)?;
     if !due.is_empty() {
         check_programs(report)?;
     }
     for (index, &part) in due.iter().enumerate() {
-        // Later parts keep the time that they should need. The first system gets half of the rest,
-        // and the second all that is left then.
+        // Reserve time for the later parts. The first system gets half of the remainder, and the
+        // second gets whatever is left after that.
         let reserved: f64 = due[index + 1..].iter().map(|part| part.seconds()).sum();
         let rows = [(SYSTEMS[0], 0.5), (SYSTEMS[1], 1.0)].map(|(system, share)| {
             let left = BUDGET_S - start.elapsed().as_secs_f64() - reserved;
             let limit = (share * left).clamp(LIMIT_MIN_S, part.seconds_max());
             measure(report, part, system, limit as u32)
         });
-        write_csv(&report.beside(&part.name(), "csv"), &rows.concat())?;
+        write_csv(&report.file_path(&part.name(), "csv"), &rows.concat())?;
         let mut others = versions(&arguments.peers_dir).into_iter();
         origins.retain(|origin| origin.part != part.name());
         origins.push(Origin {
@@ -60,17 +60,18 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
             start.elapsed().as_secs()
         );
     }
-    let rows = |part: &Part| Ok((*part, read(&report.beside(&part.name(), "csv"))?));
+    let rows = |part: &Part| Ok((*part, read(&report.file_path(&part.name(), "csv"))?));
     let parts = Part::value_variants().iter().map(rows);
     page::write(report, &parts.collect::<Outcome<Vec<_>>>()?, &origins)
 }
 
-/// A missing program is a mistake of the caller, and no result of a system.
+/// Checks that the required binaries exist, so that a missing one is not reported as a failure of
+/// that system.
 fn check_programs(report: &Report<'_>) -> Outcome<()> {
     if !cfg!(feature = "peers") {
         return Err("this report needs a build with `--features peers`".into());
     }
-    crate::processes::brought(&report.arguments.peers_dir, "etcd")?;
+    crate::processes::peer_file(&report.arguments.peers_dir, "etcd")?;
     let ours = std::env::current_exe()?.with_file_name("quorate-etcd");
     let advice = "Build it with `cargo build --release -p quorate-etcd`";
     match ours.exists() {
@@ -79,7 +80,7 @@ fn check_programs(report: &Report<'_>) -> Outcome<()> {
     }
 }
 
-/// A missing file has no rows.
+/// Reads the rows of a CSV file. A missing file yields no rows.
 fn read<T: DeserializeOwned>(path: &Path) -> Outcome<Vec<T>> {
     if !path.exists() {
         return Ok(Vec::new());
@@ -89,14 +90,15 @@ fn read<T: DeserializeOwned>(path: &Path) -> Outcome<Vec<T>> {
     Ok(rows.map_err(|error| format!("{}: {error}. Measure it again", path.display()))?)
 }
 
-/// A failure is a row too. Each run has a process of its own, which returns all its memory.
+/// Runs one part on one system in a subprocess, so that its memory is released afterwards. A
+/// failure is returned as a row.
 fn measure(report: &Report<'_>, part: Part, system: System, limit_seconds: u32) -> Vec<Figures> {
     let (arguments, name) = (report.arguments, part.name_with(system));
     let run = || -> Outcome<Vec<Figures>> {
         let (flags, own) = (part.flags(arguments.quick), part.flags_of(system));
         let words = format!("kubernetes --system {} {flags}{own}", system.name());
         eprintln!("quorate-bench {words} --limit-seconds {limit_seconds}");
-        let out = report.beside(&name, "svg");
+        let out = report.file_path(&name, "svg");
         // A run that fails early must not show the plot of an earlier one.
         let _ = (
             fs::remove_file(&out),

@@ -1,10 +1,11 @@
-//! The performance report: commits beside the floor, beside other systems and during other work of
-//! a quorum, and the effect of settings.
+//! The performance report. It compares commits with the hardware baseline and with other systems,
+//! and shows the effects of background work and settings.
 //!
-//! Its parts are measured one by one, and each keeps its figures in a CSV file. So one part can be
-//! measured again while the others stay. `overview` is the first page, `text` writes the page,
-//! `compared` its sections about other systems, and `costs` those about costs. `pipeline` has a
-//! page of its own.
+//! Each part stores its results in a CSV file, and the pages are generated from those files. One
+//! part can therefore be measured again while the others keep their results.
+//!
+//! `overview` writes the front page. `text` writes the detail page, with sections from `compared`
+//! and `costs`. `pipeline` writes a separate page.
 
 mod compared;
 mod costs;
@@ -24,15 +25,15 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, thread};
 
-/// Clients while the flamegraphs are recorded, and how long.
+/// The number of clients while flamegraphs are recorded.
 const FLAME_CLIENTS: usize = 16;
 const FLAME_SECONDS: u64 = 4;
 
-/// The picture of all commits shows the slowest one in each of these steps.
+/// The bucket width of the timeline plot, which shows the slowest commit in each bucket.
 const TIMELINE_STEP_MS: f64 = 20.0;
 
-/// Settings that are compared with the defaults: rings and threads, how groups are flushed, where
-/// loops run, how they wait, and how long a high watermark may.
+/// The node settings that are compared with the defaults. `control` repeats the defaults to show
+/// the noise.
 const SETTINGS: &[&str] = &[
     "control",
     "io.engine=threads",
@@ -49,7 +50,7 @@ const SETTINGS: &[&str] = &[
     "fetch.hw.linger.ms=0",
 ];
 
-/// What the report is made of.
+/// A part of the performance report that can be measured independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
     /// The floor and commits in turn
@@ -84,12 +85,12 @@ pub(crate) enum Part {
 }
 
 impl Part {
-    /// In the order of the report.
+    /// Returns all parts in declaration order.
     fn all() -> &'static [Part] {
         Part::value_variants()
     }
 
-    /// Its name in the files of the report.
+    /// Returns the name of this part as used in file names.
     fn key(self) -> &'static str {
         match self {
             Part::Floor => "floor",
@@ -110,7 +111,7 @@ impl Part {
         }
     }
 
-    /// Columns of its CSV file. Flamegraphs have none.
+    /// Returns the columns of this part's CSV file, which are empty for flamegraphs.
     fn columns(self) -> &'static [&'static str] {
         match self {
             Part::Floor => &["what", "method", "p50_us", "p99_us", "p999_us"],
@@ -172,17 +173,18 @@ impl Part {
 
 type Written = Result<(), Box<dyn Error>>;
 
-/// The figures of all parts.
+/// The result rows of every part of the report.
 struct Figures(Vec<(Part, Vec<Value>)>);
 
 impl Figures {
     fn read(report: &Report<'_>) -> Result<Self, Box<dyn Error>> {
         let parts = Part::all().iter();
-        let read = parts.map(|part| Ok((*part, table::read(&report.beside(part.key(), "csv"))?)));
+        let read =
+            parts.map(|part| Ok((*part, table::read(&report.file_path(part.key(), "csv"))?)));
         read.collect::<Result<_, _>>().map(Self)
     }
 
-    /// The rows of a part; none if it was not measured.
+    /// Returns the rows of `part`, which are empty if it was never measured.
     fn of(&self, part: Part) -> &[Value] {
         let mut parts = self.0.iter();
         let found = parts.find(|(one, _)| *one == part);
@@ -202,11 +204,11 @@ pub(super) fn write(
         "peers" => &[Part::Compare],
         _ => Part::all(),
     };
-    let mut origins = read_origins(&report.beside("parts", "csv"))?;
+    let mut origins = read_origins(&report.file_path("parts", "csv"))?;
     for part in chosen {
         match measure(report, *part) {
             Ok(rows) => keep(report, &mut origins, *part, &rows)?,
-            // The figures that this part has stay, and the other parts are still measured.
+            // Keep this part's previous results and continue with the other parts.
             Err(error) => missed.push(format!("{} ({error})", part.key())),
         }
     }
@@ -253,17 +255,17 @@ fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>
     Ok(list(&measured?).to_vec())
 }
 
-/// Stores the figures of a part and their origin.
+/// Writes a part's results to its CSV file, and records when and where they were measured.
 fn keep(report: &Report<'_>, origins: &mut Vec<Origin>, part: Part, rows: &[Value]) -> Written {
     if !part.columns().is_empty() {
-        table::write(&report.beside(part.key(), "csv"), part.columns(), rows)?;
+        table::write(&report.file_path(part.key(), "csv"), part.columns(), rows)?;
     }
     let mut origin = Origin::now(report, part.key())?;
     flush_method(&report.arguments.dir)?.clone_into(&mut origin.flush_method);
     origin.others = others(&report.arguments.peers_dir);
     origins.retain(|origin| origin.part != part.key());
     origins.push(origin);
-    let mut file = csv::Writer::from_path(report.beside("parts", "csv"))?;
+    let mut file = csv::Writer::from_path(report.file_path("parts", "csv"))?;
     origins
         .iter()
         .try_for_each(|origin| file.serialize(origin))?;
@@ -278,7 +280,7 @@ fn read_origins(path: &Path) -> Result<Vec<Origin>, Box<dyn Error>> {
     Ok(file.deserialize().collect::<Result<_, _>>()?)
 }
 
-/// The versions of the other systems, as their files tell them.
+/// Returns the versions of etcd, NATS and Kafka installed in `directory`.
 fn others(directory: &Path) -> String {
     let jars = fs::read_dir(directory.join("kafka")).into_iter().flatten();
     let kafka = jars.flatten().filter_map(|jar| {
@@ -290,7 +292,7 @@ fn others(directory: &Path) -> String {
     all.collect::<Vec<_>>().join(", ")
 }
 
-/// Tries all ways once, then the best of them in turn with commits.
+/// Finds the fastest baseline configurations, then measures them in alternation with real commits.
 fn floor(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
     let all = report.measure(&["floor", "--seconds", report.either("0.25", "0.1")])?;
     let method = all["method"].as_str().ok_or("the floor has no method")?;
@@ -316,14 +318,14 @@ fn floor(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
     Ok(rows)
 }
 
-/// The row, with a word on what it is about.
+/// Returns a copy of `row` with its `what` field set.
 fn with(row: &Value, what: &str) -> Value {
     let mut row = row.clone();
     row["what"] = json!(what);
     row
 }
 
-/// The slowest commit of each step, and all events.
+/// Reduces a timeline to the slowest commit of each time bucket, followed by all events.
 fn timeline(measured: &Value) -> Vec<Value> {
     let step = |row: &Value| {
         row["at_ms"]
@@ -397,7 +399,7 @@ fn settings(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     report.measure(&arguments)
 }
 
-/// Records the leader and a follower under load, and draws them. There are no figures.
+/// Writes flamegraphs of the leader and a follower under load. Returns no rows.
 fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
     let quorum = Quorum::start(&Setup::new(None, &report.arguments.dir))?;
     let leading = quorum.wait_until_quiet()?;
@@ -425,7 +427,7 @@ fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
     thread::scope(|scope| {
         let recorded = roles.map(|(role, process)| {
             scope.spawn(move || {
-                let path = report.beside(role, "svg");
+                let path = report.file_path(role, "svg");
                 let title = format!("{role}, {FLAME_CLIENTS} clients");
                 flame::draw_process(&path, &title, process, FLAME_SECONDS, &report.arguments.dir)
                     .map_err(|error| error.to_string())

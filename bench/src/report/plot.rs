@@ -1,4 +1,4 @@
-//! Plots, as SVG.
+//! Draws the reports' charts as SVG files.
 
 use plotters::coord::Shift;
 use plotters::prelude::*;
@@ -9,7 +9,7 @@ use std::path::Path;
 
 const SIZE: (u32, u32) = (800, 460);
 
-/// What names of lines need, on the right.
+/// The width of the legend in pixels.
 const NAMES_WIDTH: u32 = 210;
 
 const COLORS: [RGBColor; 8] = [
@@ -23,17 +23,17 @@ const COLORS: [RGBColor; 8] = [
     RGBColor(150, 150, 150),
 ];
 
-/// What stands on a plot beside its lines.
-pub(crate) struct Words<'a> {
+/// The caption and axis labels of a plot.
+pub(crate) struct Labels<'a> {
     pub(crate) caption: &'a str,
     pub(crate) x: &'a str,
     pub(crate) y: &'a str,
 }
 
-/// A name and its points.
+/// A named series of (x, y) points.
 pub(crate) type Series = (String, Vec<(f64, f64)>);
 
-/// The values of a column, each once, in the order of the rows.
+/// Returns the distinct values of column `key`, in order of first appearance.
 pub(super) fn distinct<'a>(rows: impl Iterator<Item = &'a Value>, key: &str) -> Vec<Value> {
     let mut values = Vec::new();
     for row in rows {
@@ -44,7 +44,7 @@ pub(super) fn distinct<'a>(rows: impl Iterator<Item = &'a Value>, key: &str) -> 
     values
 }
 
-/// One line for each value of `name`, through (`x`, `y`) of its rows.
+/// Groups `rows` by the column `name`, and returns one series of the columns `x` and `y` per group.
 pub(super) fn series(rows: &[&Value], name: &str, x: &str, y: &str) -> Vec<Series> {
     let names = distinct(rows.iter().copied(), name);
     let line = |value: Value| {
@@ -58,7 +58,7 @@ pub(super) fn series(rows: &[&Value], name: &str, x: &str, y: &str) -> Vec<Serie
     names.into_iter().map(line).collect()
 }
 
-/// Panels side by side, each with a caption and a bar for each of `names`. All bars begin at zero.
+/// Draws side-by-side bar charts, each with one bar per entry of `names`. All bars start at zero.
 pub(super) fn bars(
     path: &Path,
     names: &[&str],
@@ -94,11 +94,11 @@ pub(super) fn bars(
     Ok(root.present()?)
 }
 
-/// Lines on logarithmic axes, through their points in the order given. Points that are not above
-/// zero are left out.
+/// Draws a line chart with logarithmic axes. Points are connected in the given order, and
+/// non-positive points are skipped.
 pub(crate) fn lines(
     path: &Path,
-    words: &Words<'_>,
+    words: &Labels<'_>,
     series: &[Series],
 ) -> Result<(), Box<dyn Error>> {
     let points = || series.iter().flat_map(|(_, points)| points).copied();
@@ -135,10 +135,10 @@ pub(crate) fn lines(
     Ok(())
 }
 
-/// Points over time, from 0 on, with a line where something happened.
+/// Draws a scatter plot over time, with a labelled vertical line for each event.
 pub(super) fn timeline(
     path: &Path,
-    words: &Words<'_>,
+    words: &Labels<'_>,
     points: &[(f64, f64)],
     events: &[(f64, String)],
 ) -> Result<(), Box<dyn Error>> {
@@ -162,7 +162,7 @@ pub(super) fn timeline(
     for (rank, (at, what)) in (0..).zip(events) {
         let line = vec![(*at, y.start), (*at, y.end)];
         chart.draw_series([PathElement::new(line, RED.mix(0.5))])?;
-        // Neighbours at different heights.
+        // Stagger the labels so that neighbours do not overlap.
         let height = y.end * [0.95, 0.75, 0.6][rank % 3];
         let text = Text::new(what.clone(), (*at, height), ("sans-serif", 11));
         chart.draw_series([text])?;
@@ -171,10 +171,10 @@ pub(super) fn timeline(
     Ok(())
 }
 
-/// Lines over time, from 0 on, with a mark where something happened.
+/// Draws a line chart over time, with a labelled vertical line for each event.
 pub(crate) fn lines_over_time(
     path: &Path,
-    words: &Words<'_>,
+    words: &Labels<'_>,
     series: &[Series],
     events: &[(f64, String)],
 ) -> Result<(), Box<dyn Error>> {
@@ -222,7 +222,7 @@ fn is_above_zero((x, y): &(f64, f64)) -> bool {
     *x > 0.0 && *y > 0.0
 }
 
-/// A range with some room on both sides of all values above zero.
+/// Returns an axis range that covers all positive `values` with a margin.
 fn around(values: impl Iterator<Item = f64>) -> Range<f64> {
     let (low, high) = values
         .filter(|value| *value > 0.0)
@@ -235,7 +235,7 @@ fn around(values: impl Iterator<Item = f64>) -> Range<f64> {
     }
 }
 
-/// A number as a label.
+/// Formats an axis label, with a `k` or `M` suffix for large numbers.
 fn short(number: f64) -> String {
     match number {
         number if number >= 1e6 => format!("{}M", number / 1e6),

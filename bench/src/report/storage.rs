@@ -1,4 +1,4 @@
-//! The storage report: the engine of the log beside a bare ring.
+//! The report that compares the storage engine with a bare ring.
 
 use super::{Report, flame, list, number, origin::Origin, table, words};
 use quorate_engine::start::flush_probe;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::error::Error;
 use std::time::Duration;
 
-/// How long the flush methods are compared, idle and again busy.
+/// The duration of the flush method comparison, which runs once with idle and once with busy CPUs.
 const METHODS_MEASURED: Duration = Duration::from_secs(8);
 
 /// Columns of the CSV file.
@@ -39,7 +39,7 @@ at a time, most larger groups have higher ratios. The bare ring writes a buffer 
 the engine first copies all batches and computes the checksum of the group. Without a pause, the
 engine does that while the disk works on the group before.\n\n";
 
-/// What was measured.
+/// The raw results from which the storage report is written.
 struct Measured {
     log: Value,
     methods: Choice,
@@ -67,7 +67,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
         open: report.measure(&["open"])?,
     };
     let drawn = flame::draw(
-        &report.beside("flame", "svg"),
+        &report.file_path("flame", "svg"),
         "quorate-bench log: engine and bare ring, one record at a time",
         &["log", "--rolls", "0", "--pairs", "20", "--row", "1 x 256"],
         dir,
@@ -75,7 +75,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     if let Err(error) = drawn {
         eprintln!("no flamegraph: {error}");
     }
-    let groups = report.beside("groups", "csv");
+    let groups = report.file_path("groups", "csv");
     table::write(&groups, GROUPS, list(&measured.log["rows"]))?;
     Ok(text(report, &Origin::now(report, "storage")?, &measured))
 }
@@ -94,7 +94,7 @@ fn text(report: &Report<'_>, origin: &Origin, measured: &Measured) -> String {
     text += &overlap(list(&log["overlap"]));
     text += &flush_methods(methods);
     text += &opening(list(open));
-    if report.beside("flame", "svg").exists() {
+    if report.file_path("flame", "svg").exists() {
         text += &format!(
             "\n## Flamegraph\n\n![engine and bare ring, one record at a time]({})\n",
             report.name("flame", "svg")

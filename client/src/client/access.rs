@@ -1,7 +1,7 @@
-//! Asks the leader about users and rules, and has it change those in its log.
+//! Requests that read and change the users and ACL rules stored in the log.
 
+use crate::retry::Retry;
 use crate::session::Session;
-use crate::tries::Tries;
 use crate::{Client, ClientError};
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
@@ -19,7 +19,8 @@ use quorate_wire::update_features::{
 };
 use std::cell::Cell;
 
-/// Asks where a node keeps users and rules. An older release lists one unknown user instead.
+/// Builds a request that asks where a node stores users and ACL rules. Older releases respond with
+/// one unknown user instead.
 #[doc(hidden)]
 #[must_use]
 pub fn status_request() -> DescribeUserScramCredentialsRequest {
@@ -32,7 +33,8 @@ pub fn status_request() -> DescribeUserScramCredentialsRequest {
 
 #[doc(hidden)]
 impl Client {
-    /// The leader's status. An older release, and a node without security, has the default.
+    /// Returns the leader's access control status, or the default if the leader is too old or has
+    /// security disabled.
     pub async fn access_status(
         &mut self,
         request: DescribeUserScramCredentialsRequest,
@@ -44,8 +46,8 @@ impl Client {
         }
     }
 
-    /// Returns whether the log had the user to be removed. After a lost response, an earlier try
-    /// may have removed it.
+    /// Changes or deletes a user. Returns `false` if the first attempt did not find the user. A
+    /// retry returns `true`, because an earlier attempt may have deleted the user.
     pub async fn alter_user(
         &mut self,
         request: AlterUserScramCredentialsRequest,
@@ -76,7 +78,8 @@ impl Client {
         })
     }
 
-    /// Returns the place of the first filter that matched no rule, as [`Self::alter_user`] would.
+    /// Deletes ACL rules and returns the index of the first filter that matched nothing. Returns
+    /// `None` after a retry, because an earlier attempt may have deleted the rules.
     pub async fn remove_rules(
         &mut self,
         request: DeleteAclsRequest,
@@ -95,7 +98,8 @@ impl Client {
         })
     }
 
-    /// Has the leader import its files, which must have this checksum.
+    /// Asks the leader to import its user and ACL files into the log. The files must match
+    /// `checksum`.
     pub async fn switch_access(&mut self, checksum: i64) -> Result<(), ClientError> {
         let request = UpdateFeaturesRequest {
             feature_updates: vec![FeatureUpdate {
@@ -121,7 +125,7 @@ impl Session {
     ) -> Result<AccessStatus, ClientError> {
         let call = self.transport.call(request.clone(), self.limit);
         let mut response: DescribeUserScramCredentialsResponse = call.await?;
-        // The refusals of a node that has no logins.
+        // A node without authentication returns these errors.
         let lacks_users = [ErrorCode::SECURITY_DISABLED, ErrorCode::INVALID_REQUEST];
         if !lacks_users.contains(&response.error_code) {
             let api = ApiKey::DescribeUserScramCredentials;

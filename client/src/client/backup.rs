@@ -1,6 +1,6 @@
 //! Reads the snapshot and the log of a state machine, for a backup.
 
-use crate::tries::Tries;
+use crate::retry::Retry;
 use crate::{Client, ClientError};
 use quorate_wire::ApiKey;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};

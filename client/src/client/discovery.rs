@@ -1,17 +1,18 @@
-//! Finds the leader. A node that hangs delays the question to the next one only a little.
+//! Leader discovery. Nodes are queried in staggered, overlapping attempts, so that a hung node only
+//! briefly delays the search.
 
 use super::{Client, ClientOptions};
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::session::Session;
-use crate::successor::{PATIENCE, Successor, poll_any};
+use crate::successor::{PROBE_DELAY, Successor, poll_any};
 use crate::transport::Transport;
 use quorate_raft::ErrorCode;
 use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// While one node hangs, those that know no leader are asked again after this time or more.
+/// Minimum backoff before querying a node again that reported no usable leader.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 impl Client {
@@ -23,8 +24,8 @@ impl Client {
         self.bootstrap.iter().chain(others).cloned().collect()
     }
 
-    /// Asks one node after the other, until each has failed once. A wrong port, a wrong certificate
-    /// or a refused login ends the search only if no other node responds.
+    /// Queries the known nodes until the leader is found or each has failed once. A wrong port, bad
+    /// certificate or rejected login is fatal only if no other node responds.
     pub(super) async fn find_leader(&mut self, limit: Duration) -> Result<Session, ClientError> {
         let (candidates, first, began) = (self.candidates(), self.next_candidate, Instant::now());
         let ask = |mut client: Self, index: usize, pause: Option<Duration>| {
@@ -44,7 +45,7 @@ impl Client {
         while open > 0 {
             if next_at <= Instant::now() {
                 attempts.extend(unasked.next().map(|index| ask(self.clone(), index, None)));
-                next_at = Instant::now() + PATIENCE;
+                next_at = Instant::now() + PROBE_DELAY;
             }
             let ended = timeout_at(next_at, poll_fn(|cx| poll_any(&mut attempts, cx))).await;
             let Ok((asking, index, is_first, found)) = ended else {
@@ -83,11 +84,12 @@ impl Client {
         Err(refusal.filter(|_| !has_response).unwrap_or(last))
     }
 
-    /// Takes what a clone has heard at `address`, unless another one has met another log meanwhile.
+    /// Adopts the node list that the clone `asking` received from `address`. Fails if that node
+    /// belongs to a different log.
     fn learn(&mut self, asking: Self, address: &Address) -> Result<(), ClientError> {
         if !asking.known.is_empty() {
             self.log
-                .meet(&asking.log, address, self.bootstrap.contains(address))?;
+                .check_and_merge(&asking.log, address, self.bootstrap.contains(address))?;
             self.known = asking.known;
         }
         Ok(())
@@ -114,7 +116,7 @@ impl Client {
         }
         cluster.check(address)?;
         self.log
-            .meet(&cluster.log, address, self.bootstrap.contains(address))?;
+            .check_and_merge(&cluster.log, address, self.bootstrap.contains(address))?;
         self.known = cluster.addresses();
         let Some(leader) = cluster.leader().cloned() else {
             return Err(ClientError::NoLeader {
@@ -138,7 +140,7 @@ impl Client {
                 if names_cluster {
                     let found = leader::ask(&mut transport, kind, &topic, limit).await?;
                     found.check(&leader)?;
-                    self.log.meet(&found.log, &leader, false)?;
+                    self.log.check_and_merge(&found.log, &leader, false)?;
                     topic_id = found.topic_id;
                 }
                 Ok(transport)
@@ -156,7 +158,7 @@ impl Client {
     }
 }
 
-/// Whether another address may work after this final error.
+/// Returns whether a non-retriable error is specific to one node, so that another address may work.
 fn concerns_one_node(error: &ClientError) -> bool {
     use ClientError::{Connect, Protocol, Unsupported};
     matches!(error, Connect { .. } | Protocol { .. } | Unsupported { .. })

@@ -1,7 +1,7 @@
 //! Consumer groups, for administrators: their members and their committed offsets.
 
+use crate::retry::Retry;
 use crate::session::Session;
-use crate::tries::Tries;
 use crate::{Client, ClientError};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::ApiKey;
@@ -17,24 +17,26 @@ use quorate_wire::offset_fetch::{
     OffsetFetchGroup, OffsetFetchPartitionResponse, OffsetFetchRequest, OffsetFetchResponse,
 };
 
-/// Their names must fit into one request.
+/// Maximum number of groups per request, chosen to stay within the request size limit.
 const GROUPS_PER_REQUEST: usize = 100;
 
-type Committed = Vec<(String, OffsetFetchPartitionResponse)>;
-
 impl Client {
-    /// Each consumer group that has committed an offset, and that offset.
+    /// Returns the name and committed offset of each consumer group that has one.
     ///
     /// # Errors
-    /// `Unsupported` from a release without groups, or if no leader responds before the deadline.
-    pub async fn committed_offsets(&mut self) -> Result<Committed, ClientError> {
+    /// Returns `Unsupported` if the server predates consumer groups. Also fails if no leader
+    /// responds before the deadline.
+    pub async fn committed_offsets(
+        &mut self,
+    ) -> Result<Vec<(String, OffsetFetchPartitionResponse)>, ClientError> {
         at_leader!(self, |session| session.committed_offsets())
     }
 
-    /// All consumer groups with their members, or the one named `only` if it exists.
+    /// Describes all consumer groups and their members. If `only` is set, describes just that
+    /// group, provided it exists.
     ///
     /// # Errors
-    /// As [`Self::committed_offsets`].
+    /// See [`Self::committed_offsets`].
     pub async fn describe_groups(
         &mut self,
         only: Option<&str>,
@@ -61,12 +63,12 @@ impl Client {
 }
 
 impl Session {
-    /// The names of all groups, and the empty name.
+    /// Returns all group names, plus an empty name that serves to detect a non-leader.
     async fn group_names(&mut self) -> Result<Vec<String>, ClientError> {
         let request = ListGroupsRequest::default();
         let listed: ListGroupsResponse = self.transport.call(request, self.limit).await?;
         self.check_coordinator(ApiKey::ListGroups, listed.error_code)?;
-        // A follower lists no groups. The empty name makes it say that it is one.
+        // A follower returns an empty list. Querying the empty name forces it to return an error.
         let names = listed.groups.into_iter().map(|group| group.group_id);
         Ok(names.chain([String::new()]).collect())
     }
@@ -127,7 +129,9 @@ impl Session {
         self.check_coordinator(ApiKey::DeleteGroups, result.error_code)
     }
 
-    async fn committed_offsets(&mut self) -> Result<Committed, ClientError> {
+    async fn committed_offsets(
+        &mut self,
+    ) -> Result<Vec<(String, OffsetFetchPartitionResponse)>, ClientError> {
         let names = self.group_names().await?;
         let mut committed = Vec::new();
         for names in names.chunks(GROUPS_PER_REQUEST) {
@@ -150,7 +154,8 @@ impl Session {
         Ok(committed)
     }
 
-    /// The coordinator is the leader, so its absence starts the same search.
+    /// Checks an error code. The leader is the group coordinator, so coordinator errors trigger
+    /// leader discovery.
     fn check_coordinator(&self, api: ApiKey, error: ErrorCode) -> Result<(), ClientError> {
         let error = match error {
             ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {

@@ -1,7 +1,7 @@
-//! How much of its log a quorum keeps: `cleanup.policy` and the settings that belong to it.
+//! Reads and changes the log's settings, such as `cleanup.policy`.
 
+use crate::retry::Retry;
 use crate::session::Session;
-use crate::tries::Tries;
 use crate::{Client, ClientError};
 use quorate_wire::ApiKey;
 use quorate_wire::describe_configs::{
@@ -13,19 +13,18 @@ use quorate_wire::incremental_alter_configs::{
 };
 
 impl Client {
-    /// The settings of the log that say how much of it is kept, as name and value.
+    /// Returns the log's writable settings, such as retention, as name-value pairs.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     pub async fn log_settings(&mut self) -> Result<Vec<(String, String)>, ClientError> {
         at_leader!(self, |session| session.log_settings())
     }
 
-    /// Changes settings of the log. Without a value a setting gets its default. Returns when the
-    /// change is committed.
+    /// Changes log settings and waits for the commit. A value of `None` restores the default.
     ///
     /// # Errors
-    /// `Server` with the leader's reason; otherwise if no leader does it before the deadline.
+    /// Returns `Server` if the leader rejects the change. Also fails when the deadline passes.
     pub async fn change_log_settings(
         &mut self,
         settings: &[(String, Option<String>)],

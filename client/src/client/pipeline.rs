@@ -1,16 +1,19 @@
-//! One connection for the calls of many tasks. A task of its own sends them without waiting for the
-//! earlier ones, and sends them again to the next leader.
+//! Multiplexes the calls of many tasks over one connection.
 //!
-//! Each write in flight has its own batch and its own producer id. So no refusal touches another
-//! caller, and the log remembers the result of each write, however many follow it.
+//! A background task receives calls through a channel and sends them without waiting for earlier
+//! responses. Responses arrive in order, so each belongs to the oldest sent call. After a failover,
+//! the task resends unanswered calls to the new leader.
+//!
+//! Each in-flight write has its own batch and producer id. A rejection therefore never affects
+//! another caller, and the log can deduplicate a retry however many writes followed it.
 
 use super::Client;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::producer::Producer;
+use crate::retry::{BACKOFF_MAX, BACKOFF_MIN};
 use crate::session::Session;
-use crate::successor::PATIENCE;
-use crate::tries::{BACKOFF_MAX, BACKOFF_MIN};
+use crate::successor::PROBE_DELAY;
 use bytes::Bytes;
 use quorate_format::FailedCondition;
 use quorate_raft::{ErrorCode, Offset};
@@ -27,10 +30,10 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// A node reads no further requests of one connection.
+/// Maximum number of requests in flight on the connection.
 const IN_FLIGHT_MAX: usize = 256;
 
-/// No further request joins those that are written to the socket at once.
+/// Number of queued bytes at which no more requests are added to one socket write.
 const SEND_BYTES: usize = 1 << 20;
 
 type Reply<T> = oneshot::Sender<Result<T, KeyError>>;
@@ -43,19 +46,20 @@ pub(super) enum Request {
 struct Call {
     request: Request,
     began: Instant,
-    /// An append has one from its first attempt on.
+    /// The append's producer identity, assigned on the first attempt and reused for retries.
     producer: Option<Producer>,
-    /// Attempts of an append that a leader may have taken.
+    /// Number of append attempts whose outcome is unknown.
     open_attempts: u32,
 }
 
-/// The pipelines of a client and its clones. Reads have their own, so that they wait for no commit.
-/// So has each tokio loop, because another loop may not run.
+/// The pipelines shared by a client and its clones, keyed by runtime and API. Reads are separate so
+/// that they never wait behind a commit. Runtimes are separate because another runtime may not be
+/// running.
 #[derive(Default)]
 pub(super) struct Pipelines(Mutex<HashMap<(Id, ApiKey), mpsc::UnboundedSender<Call>>>);
 
 impl Client {
-    /// Has the pipeline of this loop carry out a request.
+    /// Sends a request through the current runtime's pipeline and waits for the result.
     pub(super) async fn call<T>(
         &self,
         request: impl FnOnce(Reply<T>) -> Request,
@@ -103,15 +107,15 @@ impl Client {
 }
 
 struct Pipeline {
-    /// Finds the leader.
+    /// A private clone of the client, used for leader discovery.
     client: Client,
     incoming: mpsc::UnboundedReceiver<Call>,
     unsent: VecDeque<Call>,
     sent: VecDeque<Call>,
-    /// This leader has asked to send them again, each after its time.
+    /// Calls that the leader rejected temporarily, with their retry times.
     deferred: VecDeque<(Instant, Call)>,
     idle_producers: Vec<Producer>,
-    /// The pause after the next failure.
+    /// The backoff to apply after the next failure.
     pause: Duration,
 }
 
@@ -128,7 +132,7 @@ impl Pipeline {
         }
     }
 
-    /// Ends with the last clone of its client.
+    /// Serves calls until the last clone of the client is dropped.
     async fn run(mut self) {
         while !self.incoming.is_closed() {
             if self.unsent.is_empty() {
@@ -159,14 +163,14 @@ impl Pipeline {
         }
     }
 
-    /// How long the leader may take from `now` on.
+    /// Returns the response timeout for `call`, shortened if its deadline is near.
     fn limit_for(&self, call: &Call, now: Instant) -> Duration {
         let options = &self.client.options;
         let left = options.deadline.saturating_sub(now - call.began);
         options.answer_timeout.min(left.max(BACKOFF_MIN))
     }
 
-    /// Serves calls until the connection fails, its login ends, or the client is gone.
+    /// Serves calls until the connection fails, the SASL session expires or the client is dropped.
     async fn serve(&mut self, session: &mut Session) -> Result<(), ClientError> {
         session.limit = self.client.options.answer_timeout;
         let mut heard_at = Instant::now();
@@ -194,7 +198,7 @@ impl Pipeline {
                 .front()
                 .map(|first| self.limit_for(first, heard_at));
             let timeout_at = limit.and_then(|limit| heard_at.checked_add(limit));
-            let doubt_at = limit.map(|_| heard_at + PATIENCE);
+            let doubt_at = limit.map(|_| heard_at + PROBE_DELAY);
             let is_silent = doubt_at.is_some_and(|at| at <= now);
             let wake_at = timeout_at
                 .into_iter()
@@ -254,7 +258,7 @@ impl Pipeline {
                     queued.map(|()| call.open_attempts += 1)
                 }
                 Request::Get(key, reply) if !reply.is_closed() => session.queue_get(key.clone()),
-                // Its caller has gone.
+                // The caller cancelled.
                 _ => {
                     self.finish(call);
                     continue;
@@ -273,7 +277,7 @@ impl Pipeline {
         session.successor.unless_found(Duration::ZERO, sent).await
     }
 
-    /// An error ends the connection.
+    /// Handles the response to the oldest sent call. On error, the connection must be closed.
     fn on_response(&mut self, session: &Session, response: ApiResponse) -> Result<(), ClientError> {
         let mut call = self
             .sent
@@ -325,7 +329,8 @@ impl Pipeline {
         Ok(())
     }
 
-    /// There is no connection. The calls wait for the next one, in their order, if that can help.
+    /// Handles a connection failure. Calls are requeued in order, unless the error is fatal or
+    /// their deadline has passed.
     fn on_failure(&mut self, error: ClientError) {
         let mut calls: Vec<Call> = self.deferred.drain(..).map(|(_, call)| call).collect();
         calls.extend(self.sent.drain(..).chain(self.unsent.drain(..)));
@@ -344,7 +349,8 @@ impl Pipeline {
         }
     }
 
-    /// A restored log may have a write, and not know its retry. So the result stays unknown.
+    /// Fails appends with an unknown outcome after the log was restored from a backup. The restored
+    /// log may contain the write without being able to deduplicate a retry.
     fn on_restore(&mut self) {
         let error = Arc::new(ClientError::Connect {
             address: self.client.bootstrap[0].clone(),
@@ -379,7 +385,7 @@ impl Pipeline {
             _ => None,
         };
         let error = match failed {
-            // The log has this refusal, so it covers all attempts.
+            // The rejection is recorded in the log, so it covers all attempts.
             Some(failed) => KeyError::ConditionFailed(failed),
             None if call.open_attempts > 0 => KeyError::Unknown(error),
             None => KeyError::Failed(error),

@@ -1,7 +1,7 @@
 //! A request to the leader's state machine, from a program whose node has not started.
 
+use crate::retry::Retry;
 use crate::session::Session;
-use crate::tries::Tries;
 use crate::{Client, ClientError};
 use bytes::Bytes;
 use quorate_wire::ApiKey;
@@ -9,10 +9,11 @@ use quorate_wire::ask_state::{AskStateRequest, AskStateResponse, NO_NODE, UNKNOW
 use std::time::Duration;
 
 impl Client {
-    /// The response of the state. `None`: the leader's release takes such requests only from nodes.
+    /// Sends a request to the leader's state machine and returns the response. Returns `None` if
+    /// the leader's release accepts such requests only from running nodes.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     #[doc(hidden)]
     pub async fn ask_state(&mut self, request: &[u8]) -> Result<Option<Bytes>, ClientError> {
         at_leader!(self, |session| session.ask_state(request))

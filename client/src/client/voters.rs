@@ -1,8 +1,8 @@
-//! Changes of the voters (KIP-853, KIP-455). The leader takes them on listeners of either kind.
+//! Voter set changes (KIP-853, KIP-455), which the leader accepts on both listener kinds.
 
 use crate::quorum_info::QuorumInfo;
+use crate::retry::Retry;
 use crate::session::Session;
-use crate::tries::Tries;
 use crate::{Client, ClientError};
 use quorate_raft::{DirectoryId, ErrorCode, NodeId};
 use quorate_wire::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
@@ -18,22 +18,23 @@ use quorate_wire::update_features::{FeatureUpdate, UpdateFeaturesRequest, Update
 use quorate_wire::{ApiKey, KRAFT_VERSION_FEATURE};
 use std::time::Duration;
 
-/// The leader responds this long before the client gives the connection up.
+/// Margin by which the server-side timeout is shorter than the client's, so that the response
+/// arrives in time.
 const MARGIN: Duration = Duration::from_millis(500);
 
 impl Client {
-    /// State of the quorum, as its leader sees it.
+    /// Returns the leader's view of the quorum.
     ///
     /// # Errors
-    /// If no leader responds before the deadline.
+    /// Fails if no leader responds before the deadline.
     pub async fn quorum_info(&mut self) -> Result<QuorumInfo, ClientError> {
         at_leader!(self, |session| session.quorum_info())
     }
 
-    /// Makes a node that replicates the log a voter. Returns when that is committed.
+    /// Promotes an observer to voter and waits for the commit.
     ///
     /// # Errors
-    /// `Server` with the leader's reason; otherwise if no leader does it before the deadline.
+    /// Returns `Server` if the change is rejected. Also fails when the deadline passes.
     pub async fn add_voter(&mut self, id: NodeId) -> Result<(), ClientError> {
         let info = self.quorum_info().await?;
         if info.voters.iter().any(|voter| voter.id == id) {
@@ -50,14 +51,14 @@ impl Client {
                            of this quorum";
             return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
         }
-        // An earlier try may have done it, and its response been lost.
+        // An earlier attempt may have succeeded although its response was lost.
         done_before(added, ErrorCode::DUPLICATE_VOTER)
     }
 
-    /// Makes a voter an observer. Returns when that is committed.
+    /// Demotes a voter to observer and waits for the commit.
     ///
     /// # Errors
-    /// As [`Self::add_voter`].
+    /// See [`Self::add_voter`].
     pub async fn remove_voter(&mut self, id: NodeId) -> Result<(), ClientError> {
         let info = self.quorum_info().await?;
         let Some(voter) = info.voters.iter().find(|voter| voter.id == id) else {
@@ -73,17 +74,19 @@ impl Client {
     /// change. There is no way back.
     ///
     /// # Errors
-    /// As [`Self::add_voter`].
+    /// See [`Self::add_voter`].
     pub async fn upgrade_voters(&mut self) -> Result<(), ClientError> {
         at_leader!(self, |session| session.upgrade_voters())
     }
 
-    /// Has the leader bring the voters to `target`, step by step. Returns when the target is
-    /// committed; [`Self::quorum_info`] shows the steps. `None` leads the voters back to those
-    /// before.
+    /// Starts a stepwise reassignment of the voters to `target`. `None` reverts to the previous
+    /// voters.
+    ///
+    /// Returns once the target is committed to the log. Use [`Self::quorum_info`] to follow the
+    /// steps.
     ///
     /// # Errors
-    /// As [`Self::add_voter`].
+    /// See [`Self::add_voter`].
     pub async fn reassign_voters(&mut self, target: Option<&[NodeId]>) -> Result<(), ClientError> {
         at_leader!(self, |session| session.reassign_voters(target))
     }
@@ -91,7 +94,7 @@ impl Client {
     /// Finds a leader that a majority confirms.
     ///
     /// # Errors
-    /// If no such leader responds before the deadline.
+    /// Fails if no such leader responds before the deadline.
     #[doc(hidden)]
     pub async fn confirm_leader(&mut self) -> Result<(), ClientError> {
         at_leader!(self, |session| session.confirm_leader())
@@ -145,8 +148,8 @@ impl Session {
         }
     }
 
-    /// Makes the observer `id` a voter. The leader also remembers data directories that the node
-    /// had before: the one that fetched last counts.
+    /// Promotes observer `id` to voter. If the leader knows several data directories for that id,
+    /// uses the one that fetched most recently.
     async fn add_observer(&mut self, id: NodeId) -> Result<(), ClientError> {
         let info = self.quorum_info().await?;
         let known = info.observers.iter().filter(|observer| observer.id == id);
@@ -186,7 +189,7 @@ impl Session {
             voter_id,
             voter_directory_id,
         };
-        // The leader may hand over first, which takes an election.
+        // The leader may transfer leadership first, which requires an election.
         let limit = self.limit.max(Duration::from_secs(12));
         let response: RemoveRaftVoterResponse = self.transport.call(request, limit).await?;
         let (error, message) = (response.error_code, response.error_message);

@@ -1,53 +1,58 @@
-//! Lists and watches keys by their prefix. Both read the log with Fetches that name the prefix, so
-//! the leader keeps no state for them, and commits go first. The client filters too, because a node
-//! may send other records, and one of an older release sends all.
+//! Lists and watches keys by prefix.
+//!
+//! Both are a series of Fetches that carry the prefix, so the leader keeps no state for them and
+//! can prioritize commits. The client filters again, because a node may return extra records and
+//! older releases ignore the prefix.
 
 use super::Client;
 use super::pipeline::Request;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
 use crate::records::read_records;
-use crate::tries::Tries;
+use crate::retry::Retry;
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_wire::fetch::{KeyFilter, PREFIX_BYTES_MAX};
 use quorate_wire::get_key::GetKeyResponse;
 use std::collections::BTreeMap;
 
-/// How long the leader may hold a Fetch, and the records in its response.
+/// Maximum long-poll time of a Fetch.
 const WAIT_MS: i32 = 500;
 const BYTES_MAX: i32 = 4 << 20;
 
-/// A list begins again so often, if the leader changes or tombstones expire meanwhile.
+/// Maximum number of attempts at a listing, which restarts if the leader changes or tombstones
+/// expire.
 const LISTS_MAX: usize = 10;
 
-/// The changes of the keys with a prefix. [`Client::watch`] makes it. It has its own connection.
+/// A stream of changes to the keys with a given prefix, created by [`Client::watch`]. Each watch
+/// has its own connection.
 pub struct Watch {
     client: Client,
     prefix: Vec<u8>,
     filter: KeyFilter,
-    /// How long the leader may hold the next Fetch.
+    /// Long-poll time of the next Fetch.
     wait_ms: i32,
     position: Offset,
-    /// Tombstones before this offset are not needed, also if `position` is lower.
+    /// Offset below which tombstones are not needed, even if `position` is lower.
     tombstones_from: Offset,
-    /// The start of the log in the first response. Only `cleanup.policy=delete` raises it.
+    /// The log start offset in the first response. Only `cleanup.policy=delete` advances the log
+    /// start.
     earliest: Option<Offset>,
 }
 
 impl Watch {
-    /// The offset from which a later watch goes on without a gap.
+    /// Returns the offset from which a new watch can resume without missing a change.
     #[must_use]
     pub fn position(&self) -> Offset {
         self.position
     }
 
-    /// Waits for the next changes. They come in order, and those of one batch come together.
-    /// On a compacted log, a watch that lags skips values that later ones have replaced.
+    /// Waits for the next changes. They are in log order, and a batch is never split. On a
+    /// compacted log, a lagging watch skips overwritten values.
     ///
     /// # Errors
-    /// [`KeyError::ListAgain`] if it could miss a deletion. After other errors, and after a
-    /// cancelled call, the next call goes on without a gap.
+    /// Returns [`KeyError::ListAgain`] if a deletion may have been missed. After any other error or
+    /// a cancellation, the next call resumes without a gap.
     pub async fn next(&mut self) -> Result<Vec<Change>, KeyError> {
         loop {
             let changes = self.fetch().await?;
@@ -73,7 +78,8 @@ impl Watch {
             Some(ErrorCode::OFFSET_OUT_OF_RANGE) => KeyError::ListAgain(from),
             _ => error.into(),
         })?;
-        // That policy removes keys without a tombstone, and may have ended again meanwhile.
+        // `cleanup.policy=delete` removes keys without a tombstone, and may have been on only
+        // briefly.
         if *self.earliest.get_or_insert(fetched.log_start) < fetched.log_start {
             return Err(KeyError::ListAgain(from));
         }
@@ -92,10 +98,11 @@ impl Watch {
 }
 
 impl Client {
-    /// Watches the keys with `prefix`, from an offset on or from now on.
+    /// Watches the keys with `prefix`, starting at offset `from`, or at the current end of the log
+    /// if it is `None`.
     ///
     /// # Errors
-    /// As [`Self::get`].
+    /// See [`Self::get`].
     pub async fn watch(
         &self,
         prefix: impl AsRef<[u8]>,
@@ -105,11 +112,11 @@ impl Client {
         Ok(self.watch_from(prefix.as_ref(), from.unwrap_or(end), Offset(0)))
     }
 
-    /// The keys with `prefix`. The result has all writes that were acknowledged before the call.
-    /// The leader filters the log, so the call receives only records with that prefix.
+    /// Returns all entries whose key starts with `prefix`. The result reflects all writes
+    /// acknowledged before the call. Filtering happens on the leader.
     ///
     /// # Errors
-    /// As [`Self::get`].
+    /// See [`Self::get`].
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, KeyError> {
         for _ in 1..LISTS_MAX {
             match self.list_once(prefix.as_ref()).await {
@@ -141,8 +148,9 @@ impl Client {
             if log.leader_epoch != epoch {
                 return Err(KeyError::ListAgain(end));
             }
-            // The first round has skipped, and a newer snapshot lacks, values that records after
-            // `end` replace. Later rounds skip nothing, so that steady writes cannot prolong them.
+            // Values overwritten after `end` may be missing, because the first round skips them and
+            // a newer snapshot drops them. Later rounds skip nothing, so steady writes cannot
+            // prolong them.
             let has_skipped = std::mem::take(&mut watch.filter.skips_replaced);
             if log.snapshot_end <= end && (!has_skipped || log.latest <= end) {
                 return Ok(Listing {

@@ -1,97 +1,98 @@
-//! Addresses as configuration writes them: `host:port`, `NAME://host:port`, `id@host:port`.
+//! Parses the address formats used in configuration: `host:port`, `NAME://host:port` and
+//! `id@host:port`.
 //!
-//! Pure text to values; no name is resolved here. IPv6 addresses stand in brackets.
+//! Host names are not resolved here. IPv6 addresses must be in brackets.
 
 use crate::uuid;
 use quorate_raft::{DirectoryId, Endpoint, NodeId, ReplicaKey, Voter, VoterSet};
 use std::collections::BTreeSet;
 use thiserror::Error;
 
-/// What is wrong with a value, beyond what the table of keys says about its form.
+/// The specific reason why a configuration value is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ValueFault {
-    /// No `:port` at the end, or not 1 to 65535.
+    /// An address has no port, or a port outside 1 to 65535.
     #[error("{text:?} does not end with a port from 1 to 65535")]
     BadPort {
-        /// The item.
+        /// The address with the missing or invalid port.
         text: String,
     },
-    /// A host is needed and there is none.
+    /// An address lacks a required host.
     #[error("{text:?} has no host")]
     NoHost {
-        /// The item.
+        /// The address that has no host.
         text: String,
     },
-    /// A host with characters that no host has, or an IPv6 address without brackets.
+    /// A host contains invalid characters, or is an IPv6 address without brackets.
     #[error("{text:?} has no valid host (write IPv6 addresses in brackets)")]
     BadHost {
-        /// The item.
+        /// The address with the invalid host.
         text: String,
     },
-    /// An item without the `NAME://` or `id@` before the address.
+    /// A list item lacks its prefix, such as `NAME://` or `id@`.
     #[error("{text:?} does not begin with {prefix}")]
     NoPrefix {
-        /// The item.
+        /// The list item that lacks the prefix.
         text: String,
-        /// What is missing.
+        /// A description of the expected prefix.
         prefix: &'static str,
     },
-    /// A voter without its directory id.
+    /// An initial voter is listed without a valid directory ID.
     #[error("{text:?} is not a voter as ID@HOST:PORT:DIRECTORY_ID. quorate random-uuid prints ids")]
     NoDirectory {
-        /// The item.
+        /// The voter entry as it was written.
         text: String,
     },
-    /// An empty item between commas.
+    /// A comma-separated list contains an empty item.
     #[error("the list has an empty item")]
     EmptyItem,
-    /// The same item, listener name, voter id or port again.
+    /// A list contains a duplicate, such as a repeated listener name, voter ID or address.
     #[error("{what} is listed twice")]
     Twice {
-        /// Which.
+        /// A description of the duplicated item.
         what: String,
     },
-    /// A listener name that `listeners` does not have.
+    /// A listener name is not defined in `listeners`.
     #[error("{name} is not in listeners ({known})")]
     UnknownListener {
-        /// The name.
+        /// The undefined listener name.
         name: String,
-        /// Those that are.
+        /// The defined listener names, separated by commas.
         known: String,
     },
-    /// A listener with a security protocol that is not offered.
+    /// A listener has an unknown security protocol.
     #[error("listener {name} has the unknown security protocol {protocol}")]
     SecurityProtocol {
-        /// The listener.
+        /// The name of the listener.
         name: String,
-        /// Its protocol.
+        /// The unknown protocol name.
         protocol: String,
     },
-    /// A role that is not offered.
+    /// `process.roles` includes `broker`, which Quorate does not support.
     #[error("Quorate is a metadata quorum and runs no brokers")]
     BrokerRole,
-    /// A limit that another key's value makes impossible.
+    /// The value is below the minimum imposed by another key.
     #[error("it must be at least {other} ({value})")]
     BelowOther {
-        /// The other key.
+        /// The key that imposes the minimum.
         other: &'static str,
-        /// Its value.
+        /// The minimum imposed by the other key.
         value: i64,
     },
-    /// The other way round.
+    /// The value is above the maximum imposed by another key.
     #[error("it must be at most {other} ({value})")]
     AboveOther {
-        /// The other key.
+        /// The key that imposes the maximum.
         other: &'static str,
-        /// Its value.
+        /// The maximum imposed by the other key.
         value: i64,
     },
 }
 
-/// The items of a list separated by commas, white space around them removed.
+/// Splits a comma-separated list and trims each item.
 ///
 /// # Errors
-/// An empty item; the whole list being empty is one.
+/// Fails if the list or any item is empty.
 pub(super) fn items(text: &str) -> Result<Vec<&str>, ValueFault> {
     let items: Vec<&str> = text.split(',').map(str::trim).collect();
     if items.iter().any(|item| item.is_empty()) {
@@ -100,8 +101,8 @@ pub(super) fn items(text: &str) -> Result<Vec<&str>, ValueFault> {
     Ok(items)
 }
 
-/// The first of `items` that is there twice.
-pub(super) fn refuse_twice<T: Ord>(
+/// Fails on the first duplicate in `items`, using `name` to describe it.
+pub(super) fn reject_duplicates<T: Ord>(
     items: impl IntoIterator<Item = T>,
     name: impl Fn(&T) -> String,
 ) -> Result<(), ValueFault> {
@@ -115,10 +116,10 @@ pub(super) fn refuse_twice<T: Ord>(
     Ok(())
 }
 
-/// `host:port`; the host may be empty.
+/// Parses a `host:port` address, in which the host may be empty.
 ///
 /// # Errors
-/// No port in 1 to 65535, a host that cannot be one.
+/// Fails if the host is invalid or the port is not in 1 to 65535.
 pub fn parse_endpoint(text: &str) -> Result<Endpoint, ValueFault> {
     let bad_port = || ValueFault::BadPort { text: text.into() };
     let (host, port) = text.rsplit_once(':').ok_or_else(bad_port)?;
@@ -139,15 +140,16 @@ pub fn parse_endpoint(text: &str) -> Result<Endpoint, ValueFault> {
     Ok(Endpoint { host, port })
 }
 
-/// `host:port`, where port 0 is whichever is free; `none` for no listener at all.
+/// Parses the admin listener's `host:port`. Port 0 selects any free port, and `none` disables the
+/// listener.
 ///
 /// # Errors
-/// As [`parse_endpoint`], apart from port 0.
+/// Fails like [`parse_endpoint`], except that port 0 is allowed.
 pub fn parse_admin_listener(text: &str) -> Result<Option<Endpoint>, ValueFault> {
     if text == "none" {
         return Ok(None);
     }
-    // Checked with a port that stands for itself.
+    // `parse_endpoint` rejects port 0, so validate with a placeholder port.
     let host = text.strip_suffix(":0");
     let with_port = host.map_or_else(|| text.to_owned(), |host| format!("{host}:1"));
     let mut endpoint = parse_endpoint(&with_port)?;
@@ -157,10 +159,10 @@ pub fn parse_admin_listener(text: &str) -> Result<Option<Endpoint>, ValueFault> 
     Ok(Some(endpoint))
 }
 
-/// `host:port` of somebody else, so with a host.
+/// Parses the `host:port` address of a remote node.
 ///
 /// # Errors
-/// As [`parse_endpoint`], and without a host.
+/// Fails like [`parse_endpoint`], and also if the host is empty.
 pub fn parse_remote(text: &str) -> Result<Endpoint, ValueFault> {
     let endpoint = parse_endpoint(text)?;
     if endpoint.host.is_empty() {
@@ -169,18 +171,19 @@ pub fn parse_remote(text: &str) -> Result<Endpoint, ValueFault> {
     Ok(endpoint)
 }
 
-/// `host:port,host:port`.
+/// Parses a comma-separated list of remote `host:port` addresses.
 ///
 /// # Errors
-/// The first item that is none.
+/// Fails on the first invalid address.
 pub fn parse_remotes(text: &str) -> Result<Vec<Endpoint>, ValueFault> {
     items(text)?.into_iter().map(parse_remote).collect()
 }
 
-/// `id@host:port,...`, without directory ids. A voter that is an id alone has no known address.
+/// Parses a voter list of the form `id@host:port,...`, without directory IDs. A bare ID denotes a
+/// voter whose address is unknown.
 ///
 /// # Errors
-/// The first item that is none, an id or an address that is listed twice.
+/// Fails on a malformed item, or on a duplicate ID or address.
 #[doc(hidden)]
 pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let voter = |item: &str| -> Result<Voter, ValueFault> {
@@ -202,16 +205,16 @@ pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
         .into_iter()
         .map(voter)
         .collect::<Result<Vec<_>, _>>()?;
-    refuse_twice(voters.iter().map(|v| v.key.id), |id| format!("voter {id}"))?;
+    reject_duplicates(voters.iter().map(|v| v.key.id), |id| format!("voter {id}"))?;
     let located = voters.iter().filter(|voter| voter.endpoint.is_known());
-    refuse_twice(located.map(|v| v.endpoint.to_string()), String::clone)?;
+    reject_duplicates(located.map(|v| v.endpoint.to_string()), String::clone)?;
     Ok(VoterSet::new(voters))
 }
 
-/// `id@host:port:directory-id,...`: the voters that a new quorum begins with.
+/// Parses the initial voters of a new quorum, given as `id@host:port:directory-id,...`.
 ///
 /// # Errors
-/// The first item that is none, an id or address that is listed twice.
+/// Fails on a malformed item, or on a duplicate ID or address.
 pub fn parse_first_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let (mut addresses, mut directories) = (Vec::new(), Vec::new());
     for item in items(text)? {
@@ -232,15 +235,15 @@ pub fn parse_first_voters(text: &str) -> Result<VoterSet, ValueFault> {
             voters.push(voter);
         }
     }
-    // They are compared with each other there.
+    // Parse the whole list again to detect duplicates.
     parse_voters(&addresses.join(","))?;
     Ok(VoterSet::new(voters))
 }
 
-/// `NAME://host:port,...` as name and address, names in capitals.
+/// Parses `NAME://host:port,...` into pairs of uppercase listener name and address.
 ///
 /// # Errors
-/// The first item that is none, a name that is listed twice.
+/// Fails on a malformed item or a duplicate name.
 pub(super) fn parse_listeners(text: &str) -> Result<Vec<(String, Endpoint)>, ValueFault> {
     let listener = |item: &str| -> Result<(String, Endpoint), ValueFault> {
         let (name, address) = split_prefix(item, "://", "a listener name and '://'")?;
@@ -250,16 +253,16 @@ pub(super) fn parse_listeners(text: &str) -> Result<Vec<(String, Endpoint)>, Val
         .into_iter()
         .map(listener)
         .collect::<Result<Vec<_>, _>>()?;
-    refuse_twice(listeners.iter().map(|(name, _)| name), |name| {
+    reject_duplicates(listeners.iter().map(|(name, _)| name), |name| {
         format!("listener {name}")
     })?;
     Ok(listeners)
 }
 
-/// The protocol that `map` gives the listener, or the one its name stands for.
+/// Returns a listener's security protocol from `map`, or else the protocol implied by its name.
 ///
 /// # Errors
-/// An item of `map` that is no `NAME:PROTOCOL`.
+/// Fails if an item of `map` is not of the form `NAME:PROTOCOL`.
 pub(super) fn security_protocol(map: Option<&str>, name: &str) -> Result<String, ValueFault> {
     for item in map.map_or(Ok(Vec::new()), items)? {
         let (listener, protocol) = split_prefix(item, ":", "a listener name and ':'")?;
@@ -267,15 +270,15 @@ pub(super) fn security_protocol(map: Option<&str>, name: &str) -> Result<String,
             return Ok(protocol.to_uppercase());
         }
     }
-    // A slip such as SASL_SLL becomes an unknown protocol, and no open listener.
+    // A typo such as SASL_SLL must yield an unknown protocol instead of an unsecured listener.
     let names_itself = name.starts_with("SSL") || name.starts_with("SASL");
     Ok(if names_itself { name } else { "PLAINTEXT" }.into())
 }
 
-/// The listeners that `map` names, in capitals.
+/// Returns the uppercase names of the listeners in the security protocol map.
 ///
 /// # Errors
-/// As [`security_protocol`].
+/// Fails like [`security_protocol`].
 pub(super) fn mapped_listeners(map: Option<&str>) -> Result<Vec<String>, ValueFault> {
     let name = |item| {
         Ok(split_prefix(item, ":", "a listener name and ':'")?
@@ -304,7 +307,7 @@ fn split_prefix<'a>(
     Ok((before.trim(), after.trim()))
 }
 
-/// Whether a host stands for all interfaces.
+/// Returns whether `host` is a wildcard address that means all interfaces.
 #[doc(hidden)]
 #[must_use]
 pub fn is_wildcard(host: &str) -> bool {

@@ -1,4 +1,4 @@
-//! Why a file is no configuration. One message lists all faults of a file.
+//! Configuration errors. All problems in a file are collected and reported in one message.
 
 use crate::endpoints::ValueFault;
 use crate::{keys, unknown};
@@ -8,78 +8,80 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Why a file is no configuration. Every message names the file and, where there is one, the line.
+/// An error in reading or validating a configuration. The message names the file and, where
+/// possible, the line.
 #[derive(Debug, Error)]
 pub enum ConfigError {
-    /// The file cannot be read.
+    /// The configuration file cannot be read.
     #[error("cannot read the configuration file {}: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The file is no properties file.
+    /// The file is not valid `.properties` syntax.
     #[error("{}:{}: {source}", path.display(), source.line())]
     Syntax {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// The fault, with its line.
+        /// The syntax error, including its line number.
         source: PropertiesError,
     },
-    /// A key that does not exist.
+    /// The configuration contains an unknown key.
     #[error(
         "{}:{line}: {}",
         path.display(), unknown::describe(key, value)
     )]
     UnknownKey {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// Where.
+        /// The line number of the unknown key.
         line: usize,
-        /// The key.
+        /// The unknown key as it was written.
         key: String,
-        /// Its value. No message has it: a misspelt key may hold a secret.
+        /// The unknown key's value. Error messages omit it, because a misspelled key may hold a
+        /// secret.
         value: String,
-        /// The key that is spelt most like it.
+        /// The known key with the most similar spelling.
         nearest: &'static str,
     },
-    /// A value that its key does not take.
+    /// A key has an invalid value.
     #[error(
         "{}:{}: {}",
         path.display(), entry.line, invalid_value(entry, *allowed, fault.as_deref())
     )]
     InvalidValue {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// The entry.
+        /// The key, value and line number of the invalid setting.
         entry: Box<Property>,
-        /// The values that the key takes.
+        /// The values that the key accepts.
         allowed: keys::Kind,
-        /// The exact fault, if more can be said.
+        /// The specific reason why the value is invalid, if known.
         fault: Option<Box<ValueFault>>,
     },
-    /// A key that must be given.
+    /// A required key is missing.
     #[error("{}: {key} is missing. Allowed: {allowed}", path.display())]
     MissingKey {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// The key.
+        /// The name of the missing key.
         key: &'static str,
-        /// The values that it takes.
+        /// The values that the missing key accepts.
         allowed: keys::Kind,
     },
-    /// Neither of two keys of which one is needed.
+    /// One of two alternative keys is required, but both are missing.
     #[error("{}: {key} and {or} are both missing. Set one of them", path.display())]
     MissingEither {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// One.
+        /// The first of the two alternative keys.
         key: &'static str,
-        /// The other.
+        /// The second of the two alternative keys.
         or: &'static str,
     },
-    /// A key under two names, with two values.
+    /// Two aliases of the same key are set to different values.
     #[error(
         "{}: {} (line {}, {}) and {} (line {}, {}) are two names of the same key, but their \
          values differ. Remove one of them",
@@ -87,26 +89,26 @@ pub enum ConfigError {
         second.key, second.line, shown(&second.key, &second.value)
     )]
     AliasConflict {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// The earlier one.
+        /// The earlier of the two conflicting settings.
         first: Box<Property>,
-        /// The later one.
+        /// The later of the two conflicting settings.
         second: Box<Property>,
     },
-    /// More than one of the faults above.
+    /// The configuration has more than one error.
     #[error("{}: the file needs these changes. {}", path.display(), list(path, faults, advice))]
     Several {
-        /// The file.
+        /// The path of the configuration file.
         path: PathBuf,
-        /// All of its faults.
+        /// The individual errors found in the configuration.
         faults: Vec<ConfigError>,
-        /// Further steps for a file that was written for Kafka.
+        /// Additional migration hints for a file that was written for Kafka.
         advice: Vec<&'static str>,
     },
 }
 
-/// The value of a key for a message, unless it may be a secret.
+/// Formats a value for an error message, hiding it if the key may hold a secret.
 fn shown(key: &str, value: &str) -> String {
     let key = key.to_lowercase();
     match ["password", "jaas", "secret", "keystore.key"]
@@ -118,7 +120,8 @@ fn shown(key: &str, value: &str) -> String {
     }
 }
 
-/// Names what other formats remove from a value, and Java's properties keep in it.
+/// Returns a hint if `value` contains quotes, a trailing comment or a variable, all of which
+/// `.properties` files take literally.
 pub(crate) fn stray_text(value: &str) -> Option<&'static str> {
     if value.starts_with(['"', '\'', '“', '‘']) {
         Some("Quotes are part of the value: remove them")
@@ -144,33 +147,36 @@ fn invalid_value(entry: &Property, allowed: keys::Kind, fault: Option<&ValueFaul
     text
 }
 
-/// The faults that were found in a file so far.
+/// A collector for the errors found while validating a configuration.
 #[derive(Default)]
-pub(crate) struct Faults(Vec<ConfigError>);
+pub(crate) struct ErrorCollector(Vec<ConfigError>);
 
-/// A file with more faults is no configuration at all, and a longer list would not help.
-const FAULTS_MAX: usize = 200;
+/// The maximum number of errors reported. A file with more is unlikely to be a configuration at
+/// all.
+const ERRORS_MAX: usize = 200;
 
-impl Faults {
-    /// Notes a fault once, although several checks may read the same key.
+impl ErrorCollector {
+    /// Records an error. Duplicates are dropped, because several checks may read the same key.
     pub(crate) fn add(&mut self, fault: ConfigError) {
         let text = fault.to_string();
-        if self.0.len() < FAULTS_MAX && !self.0.iter().any(|known| known.to_string() == text) {
+        if self.0.len() < ERRORS_MAX && !self.0.iter().any(|known| known.to_string() == text) {
             self.0.push(fault);
         }
     }
 
-    /// The value, or `None` after its fault is noted.
+    /// Returns the value of `read`, or records its error and returns `None`.
     pub(crate) fn note<T>(&mut self, read: Result<T, ConfigError>) -> Option<T> {
         read.map_err(|fault| self.add(fault)).ok()
     }
 
-    /// The value, or a placeholder with which the other keys can still be checked.
+    /// Returns the value of `read`, or records its error and returns a default so that validation
+    /// can continue.
     pub(crate) fn take<T: Default>(&mut self, read: Result<T, ConfigError>) -> T {
         self.note(read).unwrap_or_default()
     }
 
-    /// Fails with all faults, if there are any. `advice` is for a file that was written for Kafka.
+    /// Fails with the collected errors, if any. `advice` is included if there are several and the
+    /// file contains Kafka-only keys.
     pub(crate) fn finish(
         mut self,
         path: &Path,
@@ -190,15 +196,17 @@ impl Faults {
     }
 }
 
-/// The key and the line, if the fault is a key that only Kafka has.
+/// Returns the key and its line number if the error is about a Kafka-only key.
 fn kafka_key(fault: &ConfigError) -> Option<(&str, usize)> {
     match fault {
-        ConfigError::UnknownKey { key, line, .. } if unknown::is_kafkas(key) => Some((key, *line)),
+        ConfigError::UnknownKey { key, line, .. } if unknown::is_kafka_only(key) => {
+            Some((key, *line))
+        }
         _ => None,
     }
 }
 
-/// The faults as a numbered list in one line. Kafka's keys form one item.
+/// Formats errors as a numbered list on one line, combining all Kafka-only keys into one item.
 fn list(path: &Path, faults: &[ConfigError], advice: &[&str]) -> String {
     let (mut items, mut unused, mut hints) = (Vec::new(), Vec::new(), Vec::new());
     let file = format!("{}:", path.display());

@@ -1,54 +1,55 @@
-//! Every configuration key in one table: name, older names, what is allowed, default, meaning.
+//! The definitions of all configuration keys: name, aliases, allowed values, default and
+//! description.
 //!
-//! Reading ([`super::values`]), error messages and `docs/configuration.md` all come from here, so
-//! none of them can tell another story. Nothing here reads a file.
+//! Parsing, error messages and `docs/configuration.md` are all derived from this table, so they
+//! cannot disagree. This module performs no I/O.
 
 use quorate_raft::FETCH_PIPELINE_DEPTH_MAX;
 use std::fmt;
 
-/// One key of the configuration file.
+/// The definition of a configuration key.
 #[derive(Debug)]
 pub struct Key {
-    /// The name, Kafka's where Kafka has one.
+    /// The key's canonical name, which matches Kafka's where Kafka has the same setting.
     pub name: &'static str,
-    /// Older names of KIP-595 that mean the same.
+    /// Older names for the key from KIP-595, which are also accepted.
     pub aliases: &'static [&'static str],
-    /// What values there are.
+    /// The type and allowed range of the key's value.
     pub kind: Kind,
-    /// What holds when the key is absent.
+    /// The behavior when the key is not set.
     pub default: Absent,
-    /// What it is for.
+    /// The key's description in the configuration reference.
     pub doc: &'static str,
 }
 
-/// The value when a key is absent.
+/// The behavior when a configuration key is not set.
 #[derive(Clone, Copy, Debug)]
 pub enum Absent {
-    /// There is none: the key must be given.
+    /// The key has no default and must be set.
     Required,
-    /// Written as in a file.
+    /// A fixed default value, in configuration file syntax.
     Value(&'static str),
-    /// Derived from other keys; the words say how.
+    /// The key has no fixed default. The text describes the fallback for the documentation.
     Derived(&'static str),
 }
 
-/// What a value may be.
+/// The type and allowed range of a configuration value.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
-    /// A whole number in `min..=max`.
+    /// An integer in `min..=max`.
     Int {
-        /// Least.
+        /// The smallest allowed value.
         min: i64,
-        /// Greatest.
+        /// The largest allowed value.
         max: i64,
-        /// What it counts: `ms`, `bytes`, or nothing.
+        /// The unit of the value: `ms`, `bytes`, or empty for a plain count.
         unit: &'static str,
     },
-    /// `true` or `false`.
+    /// A boolean, written as `true` or `false`.
     Bool,
-    /// One of these words.
+    /// One of a fixed set of keywords.
     OneOf(&'static [&'static str]),
-    /// Text; the words say of what form.
+    /// A text value. The string describes the expected format.
     Text(&'static str),
 }
 
@@ -68,7 +69,7 @@ impl fmt::Display for Kind {
 }
 
 const MIB: i64 = 1024 * 1024;
-/// Batches are at most this large (Kafka's internal.metadata.max.batch.size.in.bytes).
+/// The maximum size of a record batch (Kafka's `internal.metadata.max.batch.size.in.bytes`).
 const BATCH_BYTES_MAX: i64 = 8 * MIB;
 
 const fn ms(min: i64) -> Kind {
@@ -109,7 +110,7 @@ macro_rules! keys {
                 doc: $doc,
             };
         )*
-        /// All keys, in the order of the documentation.
+        /// All configuration keys, in documentation order.
         pub static ALL: &[&Key] = &[$(&$id),*];
     };
 }
@@ -278,6 +279,9 @@ keys! {
          the first leader writes their directory ids into the log, and a node that later starts \
          with an empty directory is only an observer. Set the same value on all initial voters. \
          `quorate start` always uses all.";
+    NEW_ADDRESSES = "internal.quorum.new.addresses", Kind::Bool, Value("false"),
+        "Only for tests. It states that no quorum has ever used the addresses of these voters, so \
+         the empty voter with the lowest id starts an election without listening for one first.";
     QUORUM_NAME = "quorum.name", Kind::Text("any text"), Derived("none"),
         "Keeps two quorums apart whose lists of voters share an address. With `quorate start` or \
          in an embedded node, a node with an empty directory joins only a quorum of the same name. \
@@ -534,17 +538,17 @@ keys! {
          second. 0 turns this off.";
 }
 
-/// The key called `name`, by its own or an older name.
+/// Looks up a key by its canonical name or an alias.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Key> {
     let is_it = |key: &Key| key.name == name || key.aliases.contains(&name);
     ALL.iter().copied().find(|key| is_it(key))
 }
 
-/// The name, older ones included, that differs from `name` in the fewest letters.
+/// Returns the key name or alias with the smallest edit distance to `name`.
 #[must_use]
 pub fn nearest(name: &str) -> &'static str {
-    // Bounded: an edit distance costs the product of both lengths.
+    // Truncate, because computing an edit distance costs the product of both lengths.
     let name: String = name.chars().take(100).collect();
     ALL.iter()
         .flat_map(|key| std::iter::once(key.name).chain(key.aliases.iter().copied()))
@@ -552,11 +556,12 @@ pub fn nearest(name: &str) -> &'static str {
         .expect("the table is not empty")
 }
 
-/// The nearest name, if `name` differs from it in at most three letters, or only lacks its start.
+/// Returns the most similar key name if `name` is a likely typo of it: at most three edits away, or
+/// missing only a prefix.
 pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
     let (near, name) = (nearest(name), name.to_lowercase());
-    let is_slip = strsim::levenshtein(&name.replace(['_', '-'], "."), near) <= 3;
-    (is_slip || near.ends_with(&format!(".{name}"))).then_some(near)
+    let is_typo = strsim::levenshtein(&name.replace(['_', '-'], "."), near) <= 3;
+    (is_typo || near.ends_with(&format!(".{name}"))).then_some(near)
 }
 
 #[cfg(test)]

@@ -1,11 +1,13 @@
-//! The configuration of a node: Kafka's keys from a Java properties file, checked and typed.
+//! Parses and validates a node's configuration, which uses Kafka's keys in a Java properties file.
 //!
-//! [`ServerConfig::from_file`] is the only way in. It refuses what it does not understand, since a
-//! key that is silently ignored is a setting the operator believes in. It opens nothing but that
-//! one file, resolves no names and starts nothing. All keys: [`keys`], printed as
-//! docs/configuration.md.
+//! [`ServerConfig::from_file`] is the main entry point. It rejects unknown keys and invalid values,
+//! because an operator would rely on a setting that was silently ignored, and it reports all errors
+//! at once. It does not resolve host names, open the files that settings refer to, or start
+//! anything.
 //!
-//! [`format`] makes a data directory from it, and [`meta_properties`] keeps its identity.
+//! [`keys`] defines all keys, and is the source of docs/configuration.md. [`format`](mod@format)
+//! initializes a data directory for a configuration, and [`meta_properties`] stores that
+//! directory's identity.
 
 #![forbid(unsafe_code)]
 
@@ -33,7 +35,7 @@ pub use error::ConfigError;
 pub use listeners::Listener;
 pub use released::*;
 
-use error::Faults;
+use error::ErrorCollector;
 use listeners::WildcardHosts;
 use quorate_properties::{PropertiesError, Property, entries, text_of, with_home};
 use quorate_raft::{Endpoint, HandOver, NodeId, SlowDisk, Voter, VoterSet};
@@ -47,171 +49,205 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use values::Values;
 
-/// Everything a node is told. Times are in milliseconds, sizes in bytes; the meaning, default and
-/// range of each field is that of its key in docs/configuration.md.
+/// The validated configuration of a node.
+///
+/// Times are in milliseconds and sizes in bytes. See docs/configuration.md for the default and
+/// range of each key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerConfig {
-    /// The file that was read.
+    /// The path of the configuration file.
     pub path: PathBuf,
-    /// `node.id`
+    /// The ID of this node (`node.id`).
     pub node_id: NodeId,
-    /// Listeners for peers and administration. Never empty; the first is the raft default listener.
+    /// The listeners for peers and administration. Never empty; the first one carries Raft traffic.
     pub controller_listeners: Vec<Listener>,
     /// Listeners for clients. May be empty.
     pub client_listeners: Vec<Listener>,
-    /// The data directory: `metadata.log.dir`, else `log.dirs`. It holds meta.properties.
+    /// The data directory, which holds `meta.properties` (`metadata.log.dir`, or else `log.dirs`).
     pub log_dir: PathBuf,
-    /// `controller.quorum.voters`, directory ids undefined. May be empty if there are bootstrap
-    /// servers. This node is an observer if it is not among them. A voter that is listed by its id
-    /// alone has an empty host and port 0.
+    /// The statically configured voters, without directory IDs (`controller.quorum.voters`).
+    ///
+    /// May be empty if bootstrap servers are set. A node that is missing from a static voter set is
+    /// an observer. A voter listed only by its ID has an empty host and port 0.
     pub voters: VoterSet,
-    /// `controller.quorum.bootstrap.servers`; empty: the voters.
+    /// The addresses used to discover the leader (`controller.quorum.bootstrap.servers`). If empty,
+    /// the voters are used.
     pub bootstrap_servers: Vec<Endpoint>,
-    /// `controller.quorum.election.timeout.ms`
+    /// How long a candidate waits for votes before retrying
+    /// (`controller.quorum.election.timeout.ms`).
     pub election_timeout_ms: u64,
-    /// `controller.quorum.fetch.timeout.ms`
+    /// How long a voter waits for a response from the leader before starting an election
+    /// (`controller.quorum.fetch.timeout.ms`).
     pub fetch_timeout_ms: u64,
-    /// `controller.quorum.progress.timeout.ms`
+    /// How long a leader waits for Fetch requests from a majority before resigning
+    /// (`controller.quorum.progress.timeout.ms`).
     pub progress_timeout_ms: u64,
-    /// `observer.max.lag.ms`; `None`: an observer serves reads however far it is behind.
+    /// The lag beyond which an observer rejects reads, or `None` for no limit
+    /// (`observer.max.lag.ms`).
     pub observer_lag_max_ms: Option<u64>,
-    /// `controller.quorum.election.backoff.max.ms`
+    /// The maximum backoff before a new election (`controller.quorum.election.backoff.max.ms`).
     pub election_backoff_max_ms: u64,
-    /// `election.early.jitter.ms`
+    /// The maximum random delay before an election once the leader's process is known to have died
+    /// (`election.early.jitter.ms`).
     pub election_early_jitter_ms: u64,
-    /// `quorum.leader.priorities`, `quorum.leader.term.min.ms`, `quorum.leader.slow.disk.*`
+    /// The settings for automatic leadership transfer (`quorum.leader.priorities`,
+    /// `quorum.leader.term.min.ms` and `quorum.leader.slow.disk.*`).
     pub hand_over: HandOver,
-    /// `controller.quorum.request.timeout.ms`
+    /// The timeout for requests to peers (`controller.quorum.request.timeout.ms`).
     pub request_timeout_ms: u64,
-    /// `controller.quorum.retry.backoff.ms`
+    /// The initial backoff before retrying a request to a peer
+    /// (`controller.quorum.retry.backoff.ms`).
     pub retry_backoff_ms: u64,
-    /// `controller.quorum.retry.backoff.max.ms`; never below `retry_backoff_ms`.
+    /// The maximum retry backoff, never below `retry_backoff_ms`
+    /// (`controller.quorum.retry.backoff.max.ms`).
     pub retry_backoff_max_ms: u64,
-    /// `controller.quorum.fetch.max.bytes`
+    /// The size limit for the records in one Fetch response from the leader
+    /// (`controller.quorum.fetch.max.bytes`).
     pub fetch_bytes_max: i32,
-    /// `fetch.pipeline.depth`
+    /// The number of Fetch requests that a follower keeps in flight (`fetch.pipeline.depth`).
     pub fetch_pipeline_depth: usize,
-    /// `fetch.pipeline.depth` is absent, so the depth follows the round trip.
+    /// Whether the Fetch pipeline depth adapts to the round-trip time, because
+    /// `fetch.pipeline.depth` is unset.
     pub is_pipeline_adaptive: bool,
-    /// `fetch.hw.linger.ms`
+    /// How long a leader may delay a Fetch response that carries only a new high watermark
+    /// (`fetch.hw.linger.ms`).
     pub fetch_hw_linger_ms: u64,
-    /// `quorum.topic.name`
+    /// The name of the log's topic (`quorum.topic.name`).
     pub topic_name: String,
-    /// `quorum.topic.id`
+    /// The ID of the log's topic (`quorum.topic.id`).
     pub topic_id: [u8; 16],
-    /// `cluster.id.strict`
+    /// Whether to reject Raft requests that carry no cluster ID (`cluster.id.strict`).
     pub cluster_id_strict: bool,
-    /// `metadata.log.segment.bytes` or its internal twin.
+    /// The size of a log segment (`metadata.log.segment.bytes`, unless
+    /// `internal.metadata.log.segment.bytes` overrides it).
     pub segment_bytes: u64,
-    /// `metadata.log.max.record.bytes.between.snapshots`
+    /// The minimum amount of new records between snapshots
+    /// (`metadata.log.max.record.bytes.between.snapshots`).
     pub snapshot_interval_bytes: u64,
-    /// `log.group.max.bytes`
+    /// The size limit for a group of appends that is written and fsynced together
+    /// (`log.group.max.bytes`).
     pub group_bytes_max: usize,
-    /// `log.flush.method`; `None` is auto.
+    /// The method that makes writes durable, or `None` to choose automatically
+    /// (`log.flush.method`).
     pub flush_method: Option<FlushMethod>,
-    /// `log.unflushed.max.bytes`; never below `group_bytes_max`.
+    /// The amount of unflushed data above which a leader stops reading client requests
+    /// (`log.unflushed.max.bytes`). Never below `group_bytes_max`.
     pub unflushed_bytes_max: usize,
-    /// `log.max.bytes`, if there is a bound.
+    /// The log size at which client appends are rejected, or `None` for no limit (`log.max.bytes`).
     pub log_bytes_max: Option<u64>,
-    /// `fetch.catch.up.bytes.per.s`.
+    /// The base rate limit for disk reads that serve lagging replicas while clients append
+    /// (`fetch.catch.up.bytes.per.s`).
     pub catch_up_bytes_per_s: u64,
-    /// `log.tail.bytes`; never below `unflushed_bytes_max`.
+    /// The amount of recent log data kept in memory (`log.tail.bytes`). Never below
+    /// `unflushed_bytes_max`.
     pub tail_bytes: usize,
-    /// `produce.decompressed.max.bytes` and `records`
+    /// The validation rules for produced batches (`produce.decompressed.max.bytes` and `records`).
     pub batch_rules: BatchRules,
-    /// `producer.ids.max` and `producer.id.expiration.ms`
+    /// The limits on tracking idempotent producers (`producer.ids.max` and
+    /// `producer.id.expiration.ms`).
     pub producers: ProducerLimits,
-    /// `io.engine`
+    /// The I/O backend (`io.engine`).
     pub io_engine: IoEngine,
-    /// `io.uring.without`
+    /// An io_uring feature to disable, as a workaround for kernel bugs (`io.uring.without`).
     pub io_uring_without: Option<Facility>,
-    /// `quorate.cores`
+    /// Whether the Raft loop and the log writer share a thread (`quorate.cores`).
     pub cores: Cores,
-    /// `quorate.wait`
+    /// How event loops wait for work (`quorate.wait`).
     pub wait: Wait,
-    /// `quorate.pin.cpus`; empty: no pinning.
+    /// The CPUs to pin the event loops to, or empty for no pinning (`quorate.pin.cpus`).
     pub pin_cpus: Vec<usize>,
-    /// `quorate.client.loops`
+    /// The number of threads dedicated to client connections (`quorate.client.loops`).
     pub client_loops: usize,
-    /// `quorate.frame.max.bytes`
+    /// The maximum size of a request (`quorate.frame.max.bytes`).
     pub frame_bytes_max: usize,
-    /// All keys as DescribeConfigs reports them.
+    /// All settings in the form that DescribeConfigs reports.
     pub described: Vec<DescribedConfig>,
-    /// `quorate.connections.max`
+    /// The maximum number of client connections (`quorate.connections.max`).
     pub connections_max: usize,
-    /// `quorate.in.flight.max.bytes`; never below `frame_bytes_max`.
+    /// The memory limit for in-flight client requests (`quorate.in.flight.max.bytes`). Never below
+    /// `frame_bytes_max`.
     pub in_flight_bytes_max: usize,
-    /// `quorate.answers.max.bytes`
+    /// The memory limit for responses that clients have not read yet (`quorate.answers.max.bytes`).
     pub answers_bytes_max: usize,
-    /// `quorate.connection.idle.ms`
+    /// The idle time after which a connection is closed (`quorate.connection.idle.ms`).
     pub connection_idle_ms: u64,
-    /// `admin.listener`; `None`: there is none. Port 0: whichever is free.
+    /// The address of the HTTP monitoring listener, or `None` if disabled (`admin.listener`). Port
+    /// 0 selects any free port.
     pub admin_listener: Option<Endpoint>,
-    /// `commit.slow.ms`; 0: slow commits are not told of.
+    /// The latency above which a commit is logged as slow, or 0 to disable this (`commit.slow.ms`).
     pub commit_slow_ms: u64,
-    /// Encryption, logins and rights.
+    /// The TLS, authentication and authorization settings.
     pub security: NodeSettings,
 }
 
-/// `io.engine`: what carries I/O out.
+/// The I/O backend selected by `io.engine`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IoEngine {
-    /// io_uring where the host offers it, else threads.
+    /// Use io_uring if it is available, and fall back to threads otherwise.
     #[default]
     Auto,
-    /// io_uring or nothing.
+    /// Use io_uring, and fail to start if it is unavailable.
     Uring,
-    /// epoll and threads.
+    /// Use epoll, and blocking system calls on worker threads.
     Threads,
 }
 
-/// `quorate.cores`: how raft loop and log writer are placed.
+/// The assignment of the Raft loop and the log writer to threads, selected by `quorate.cores`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Cores {
-    /// As the machine suggests.
+    /// Choose the thread layout based on the number of CPUs.
     #[default]
     Auto,
-    /// One thread for both.
+    /// Run the Raft loop and the log writer on one thread.
     Fused,
-    /// A thread each.
+    /// Run the Raft loop and the log writer on separate threads.
     Split,
 }
 
-/// `quorate.wait`: how a loop waits for work.
+/// The strategy with which an event loop waits for work, selected by `quorate.wait`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
-    /// As the placement suggests.
+    /// Choose the wait strategy based on the thread layout and the number of CPUs.
     #[default]
     Auto,
-    /// In the kernel, at once.
+    /// Block in the kernel immediately.
     Block,
-    /// Looks around for a bounded time, then in the kernel.
+    /// Busy-poll for a bounded time, then block in the kernel.
     Adaptive,
 }
 
 impl ServerConfig {
-    /// Whether nobody has set the fetch timeout. It is then only an upper bound.
+    /// Returns whether the fetch timeout was left unset, in which case it adapts and the default is
+    /// only an upper bound.
     #[doc(hidden)]
     #[must_use]
     pub fn is_fetch_timeout_adaptive(&self) -> bool {
         described::is_default(&self.described, &keys::FETCH_TIMEOUT, self.fetch_timeout_ms)
     }
 
-    /// `log.dirs.any.file.system`
+    /// Returns whether the node may start on a file system that can lose data
+    /// (`log.dirs.any.file.system`).
     #[doc(hidden)]
     #[must_use]
     pub fn takes_any_file_system(&self) -> bool {
         self.has_word(&keys::ANY_FILE_SYSTEM, "true")
     }
 
-    /// `quorum.founding` is `all`.
+    /// Returns whether bootstrapping a quorum requires all initial voters (`quorum.founding=all`).
     #[doc(hidden)]
     #[must_use]
     pub fn founds_with_all(&self) -> bool {
         self.has_word(&keys::FOUNDING, "all")
     }
 
-    /// The value of `quorum.name`.
+    /// Returns whether `internal.quorum.new.addresses` is set, which skips the wait at bootstrap.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_new_addresses(&self) -> bool {
+        self.has_word(&keys::NEW_ADDRESSES, "true")
+    }
+
+    /// Returns the value of `quorum.name`, if it is set.
     #[doc(hidden)]
     #[must_use]
     pub fn quorum_name(&self) -> Option<&str> {
@@ -219,7 +255,7 @@ impl ServerConfig {
         given.map(str::trim).filter(|name| !name.is_empty())
     }
 
-    /// Whether the operator has chosen the size of segments.
+    /// Returns whether the segment size was configured explicitly.
     #[doc(hidden)]
     #[must_use]
     pub fn sets_segment_bytes(&self) -> bool {
@@ -227,7 +263,7 @@ impl ServerConfig {
         (keys.iter()).any(|key| described::given(&self.described, key).is_some())
     }
 
-    /// Whether the operator has chosen the admin listener.
+    /// Returns whether the admin listener was configured explicitly.
     #[doc(hidden)]
     #[must_use]
     pub fn sets_admin_listener(&self) -> bool {
@@ -238,18 +274,19 @@ impl ServerConfig {
         described::given(&self.described, key).is_some_and(|own| own.eq_ignore_ascii_case(word))
     }
 
-    /// Reads and checks the configuration file at `path`.
+    /// Reads and validates the configuration file at `path`.
     ///
     /// # Errors
-    /// All faults of the file, in words an operator can act on.
+    /// Fails if the file is unreadable or invalid. The error lists all problems found.
     pub fn from_file(path: &Path) -> Result<Self, ConfigError> {
         Self::with_warnings(path).map(|(config, _)| config)
     }
 
-    /// The same, and a warning for each value that may not mean what the operator expects.
+    /// Reads and validates the configuration file at `path`, and also returns warnings about values
+    /// that may not do what the operator intends.
     ///
     /// # Errors
-    /// As [`ServerConfig::from_file`].
+    /// Fails like [`ServerConfig::from_file`].
     pub fn with_warnings(path: &Path) -> Result<(Self, Vec<String>), ConfigError> {
         let read = |source| ConfigError::Read {
             path: path.to_owned(),
@@ -259,11 +296,13 @@ impl ServerConfig {
         Self::read(path, entries(&text), &host_name())
     }
 
-    /// The configuration that `text` says. `path` is for messages; `host_name` is advertised for
-    /// listeners on all interfaces (empty: `localhost`).
+    /// Parses and validates a configuration from `text`.
+    ///
+    /// `path` is used in error messages. `host_name` is advertised for listeners bound to all
+    /// interfaces, and defaults to `localhost` if empty.
     ///
     /// # Errors
-    /// As [`ServerConfig::from_file`].
+    /// Fails like [`ServerConfig::from_file`].
     pub fn from_text(path: &Path, text: &str, host_name: &str) -> Result<Self, ConfigError> {
         Self::read(path, entries(text), host_name).map(|(config, _)| config)
     }
@@ -273,14 +312,15 @@ impl ServerConfig {
         entries: impl Iterator<Item = Result<Property, PropertiesError>>,
         host_name: &str,
     ) -> Result<(Self, Vec<String>), ConfigError> {
-        let mut faults = Faults::default();
+        let mut faults = ErrorCollector::default();
         let values = Values::new(path, entries, &mut faults);
-        // Each required key is named, also one that is read only after another.
+        // Report every missing required key, including those that an earlier error would prevent
+        // from being read.
         for key in keys::ALL {
             faults.note(values.text(key));
         }
         faults.note(check_roles(&values));
-        let node_id = faults.take(values.set_int(&keys::NODE_ID));
+        let node_id = faults.take(values.required_int(&keys::NODE_ID));
         let voters: VoterSet = faults.take(read_voters(&values));
         let bootstrap_servers = faults.take(read_bootstrap_servers(&values));
         let (key, or) = (&keys::VOTERS, &keys::BOOTSTRAP_SERVERS);
@@ -308,10 +348,11 @@ impl ServerConfig {
             &client_listeners,
             &mut faults,
         );
-        // Accepted for Kafka's sake; the number is checked and has no effect.
-        faults.take(values.set_int::<u64>(&keys::APPEND_LINGER));
-        // This struct is released, so methods read these keys from `described`.
+        // Accepted for compatibility with Kafka. The value is validated but has no effect.
+        faults.take(values.required_int::<u64>(&keys::APPEND_LINGER));
+        // Adding fields would break the public API, so methods read these keys from `described`.
         faults.take(values.bool(&keys::ANY_FILE_SYSTEM));
+        faults.take(values.bool(&keys::NEW_ADDRESSES));
         faults.take(values.one_of(&keys::FOUNDING, &[("majority", ()), ("all", ())]));
         let config = Self {
             path: values.path().to_owned(),
@@ -321,64 +362,67 @@ impl ServerConfig {
             log_dir: faults.take(read_log_dir(&values)),
             voters,
             bootstrap_servers,
-            election_timeout_ms: faults.take(values.set_int(&keys::ELECTION_TIMEOUT)),
-            fetch_timeout_ms: faults.take(values.set_int(&keys::FETCH_TIMEOUT)),
+            election_timeout_ms: faults.take(values.required_int(&keys::ELECTION_TIMEOUT)),
+            fetch_timeout_ms: faults.take(values.required_int(&keys::FETCH_TIMEOUT)),
             progress_timeout_ms: faults.take(read_progress_timeout(&values)),
-            observer_lag_max_ms: Some(faults.take(values.set_int(&keys::OBSERVER_LAG_MAX)))
+            observer_lag_max_ms: Some(faults.take(values.required_int(&keys::OBSERVER_LAG_MAX)))
                 .filter(|ms: &u64| *ms > 0),
-            election_backoff_max_ms: faults.take(values.set_int(&keys::ELECTION_BACKOFF_MAX)),
-            election_early_jitter_ms: faults.take(values.set_int(&keys::ELECTION_EARLY_JITTER)),
+            election_backoff_max_ms: faults.take(values.required_int(&keys::ELECTION_BACKOFF_MAX)),
+            election_early_jitter_ms: faults
+                .take(values.required_int(&keys::ELECTION_EARLY_JITTER)),
             hand_over: HandOver {
                 priorities: faults.take(read_priorities(&values)),
-                term_min_ms: faults.take(values.set_int(&keys::LEADER_TERM_MIN)),
+                term_min_ms: faults.take(values.required_int(&keys::LEADER_TERM_MIN)),
                 slow_disk: SlowDisk {
-                    late_ms: faults.take(values.set_int(&keys::SLOW_DISK_MS)),
-                    late_groups: faults.take(values.set_int(&keys::SLOW_DISK_GROUPS)),
-                    window: faults.take(values.set_int(&keys::SLOW_DISK_WINDOW)),
+                    late_ms: faults.take(values.required_int(&keys::SLOW_DISK_MS)),
+                    late_groups: faults.take(values.required_int(&keys::SLOW_DISK_GROUPS)),
+                    window: faults.take(values.required_int(&keys::SLOW_DISK_WINDOW)),
                 },
             },
-            request_timeout_ms: faults.take(values.set_int(&keys::REQUEST_TIMEOUT)),
-            retry_backoff_ms: faults.take(values.set_int(&keys::RETRY_BACKOFF)),
-            retry_backoff_max_ms: faults.take(values.set_int(&keys::RETRY_BACKOFF_MAX)),
-            fetch_bytes_max: faults.take(values.set_int(&keys::FETCH_MAX_BYTES)),
+            request_timeout_ms: faults.take(values.required_int(&keys::REQUEST_TIMEOUT)),
+            retry_backoff_ms: faults.take(values.required_int(&keys::RETRY_BACKOFF)),
+            retry_backoff_max_ms: faults.take(values.required_int(&keys::RETRY_BACKOFF_MAX)),
+            fetch_bytes_max: faults.take(values.required_int(&keys::FETCH_MAX_BYTES)),
             fetch_pipeline_depth: faults
                 .take(values.int(&keys::FETCH_PIPELINE_DEPTH))
                 .unwrap_or(1),
             is_pipeline_adaptive: matches!(values.text(&keys::FETCH_PIPELINE_DEPTH), Ok(None)),
-            fetch_hw_linger_ms: faults.take(values.set_int(&keys::FETCH_HW_LINGER)),
+            fetch_hw_linger_ms: faults.take(values.required_int(&keys::FETCH_HW_LINGER)),
             topic_name: faults.take(read_topic_name(&values)),
             topic_id: faults.take(read_topic_id(&values)),
             cluster_id_strict: faults.take(values.bool(&keys::CLUSTER_ID_STRICT)),
             segment_bytes: faults.take(read_segment_bytes(&values)),
-            snapshot_interval_bytes: faults.take(values.set_int(&keys::SNAPSHOT_INTERVAL)),
-            group_bytes_max: faults.take(values.set_int(&keys::GROUP_BYTES_MAX)),
+            snapshot_interval_bytes: faults.take(values.required_int(&keys::SNAPSHOT_INTERVAL)),
+            group_bytes_max: faults.take(values.required_int(&keys::GROUP_BYTES_MAX)),
             flush_method: faults.take(values.one_of(&keys::FLUSH_METHOD, FLUSH_METHODS)),
-            unflushed_bytes_max: faults.take(values.set_int(&keys::UNFLUSHED_BYTES_MAX)),
-            log_bytes_max: u64::try_from(faults.take(values.set_int::<i64>(&keys::LOG_BYTES_MAX)))
-                .ok(),
-            catch_up_bytes_per_s: faults.take(values.set_int(&keys::CATCH_UP_BYTES)),
-            tail_bytes: faults.take(values.set_int(&keys::TAIL_BYTES)),
+            unflushed_bytes_max: faults.take(values.required_int(&keys::UNFLUSHED_BYTES_MAX)),
+            log_bytes_max: u64::try_from(
+                faults.take(values.required_int::<i64>(&keys::LOG_BYTES_MAX)),
+            )
+            .ok(),
+            catch_up_bytes_per_s: faults.take(values.required_int(&keys::CATCH_UP_BYTES)),
+            tail_bytes: faults.take(values.required_int(&keys::TAIL_BYTES)),
             batch_rules: BatchRules {
-                bytes_max: faults.take(values.set_int(&keys::DECOMPRESSED_BYTES_MAX)),
+                bytes_max: faults.take(values.required_int(&keys::DECOMPRESSED_BYTES_MAX)),
                 for_kraft: faults
                     .take(values.one_of(&keys::RECORDS, &[("any", false), ("kraft", true)])),
             },
             producers: ProducerLimits {
-                ids_max: faults.take(values.set_int(&keys::PRODUCER_IDS_MAX)),
-                expiration_ms: faults.take(values.set_int(&keys::PRODUCER_ID_EXPIRATION)),
+                ids_max: faults.take(values.required_int(&keys::PRODUCER_IDS_MAX)),
+                expiration_ms: faults.take(values.required_int(&keys::PRODUCER_ID_EXPIRATION)),
             },
             io_engine: faults.take(values.one_of(&keys::IO_ENGINE, IO_ENGINES)),
             io_uring_without: faults.take(values.one_of(&keys::IO_URING_WITHOUT, FACILITIES)),
             cores: faults.take(values.one_of(&keys::CORES, CORES)),
             wait: faults.take(values.one_of(&keys::WAIT, WAITS)),
             pin_cpus: faults.take(read_pin_cpus(&values)),
-            client_loops: faults.take(values.set_int(&keys::CLIENT_LOOPS)),
-            frame_bytes_max: faults.take(values.set_int(&keys::FRAME_BYTES_MAX)),
+            client_loops: faults.take(values.required_int(&keys::CLIENT_LOOPS)),
+            frame_bytes_max: faults.take(values.required_int(&keys::FRAME_BYTES_MAX)),
             described: described::describe(&values),
-            connections_max: faults.take(values.set_int(&keys::CONNECTIONS_MAX)),
-            in_flight_bytes_max: faults.take(values.set_int(&keys::IN_FLIGHT_BYTES_MAX)),
-            answers_bytes_max: faults.take(values.set_int(&keys::ANSWERS_BYTES_MAX)),
-            connection_idle_ms: faults.take(values.set_int(&keys::CONNECTION_IDLE)),
+            connections_max: faults.take(values.required_int(&keys::CONNECTIONS_MAX)),
+            in_flight_bytes_max: faults.take(values.required_int(&keys::IN_FLIGHT_BYTES_MAX)),
+            answers_bytes_max: faults.take(values.required_int(&keys::ANSWERS_BYTES_MAX)),
+            connection_idle_ms: faults.take(values.required_int(&keys::CONNECTION_IDLE)),
             admin_listener: faults
                 .take(parsed(
                     &values,
@@ -386,7 +430,7 @@ impl ServerConfig {
                     endpoints::parse_admin_listener,
                 ))
                 .flatten(),
-            commit_slow_ms: faults.take(values.set_int(&keys::COMMIT_SLOW)),
+            commit_slow_ms: faults.take(values.required_int(&keys::COMMIT_SLOW)),
             security,
         };
         check_order_of_limits(&values, &mut faults);
@@ -395,7 +439,8 @@ impl ServerConfig {
         Ok((config, [values.warnings, unused].concat()))
     }
 
-    /// The steps that a file for a controller of Kafka needs after its faults are corrected.
+    /// Returns hints on what else a Kafka controller's configuration needs once its errors are
+    /// fixed.
     fn next_steps(&self) -> Vec<&'static str> {
         let mut steps = Vec::new();
         if self.controller_listeners.is_empty() {
@@ -412,34 +457,34 @@ impl ServerConfig {
         steps
     }
 
-    /// Whether this node is one of the voters that the configuration names.
+    /// Returns whether this node is one of the statically configured voters.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.voters.get(self.node_id).is_some()
     }
 
-    /// Whether this node knows no other that it could ask for the leader. That does for a quorum of
-    /// one whose log names the voters.
+    /// Returns whether the configuration lists no voters and no bootstrap server other than this
+    /// node. That suffices for a single-node quorum whose voter set is stored in the log.
     #[must_use]
     pub fn knows_only_itself(&self) -> bool {
         let own = &self.raft_listener().advertised;
         self.voters.is_empty() && self.bootstrap_servers.iter().all(|server| server == own)
     }
 
-    /// The raft default listener: where the other voters reach this node.
+    /// Returns the listener on which the other voters reach this node.
     #[must_use]
     pub fn raft_listener(&self) -> &Listener {
         &self.controller_listeners[0]
     }
 
-    /// Where the log's files are: `<log_dir>/<topic>-0`.
+    /// Returns the directory that holds the log's files: `<log_dir>/<topic>-0`.
     #[must_use]
     pub fn topic_dir(&self) -> PathBuf {
         self.log_dir.join(format!("{}-0", self.topic_name))
     }
 }
 
-/// The name of this machine; empty if it has none.
+/// Returns this machine's host name, or an empty string if it is unavailable.
 fn host_name() -> String {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     name.trim().to_owned()
@@ -491,7 +536,7 @@ fn missing_either(values: &Values, key: &keys::Key, or: &keys::Key) -> ConfigErr
     }
 }
 
-/// Runs `parse` on the value of `key`; a fault becomes the error that names key and line.
+/// Parses the value of `key` with `parse`, adding the key and line number to any error.
 fn parsed<T>(
     values: &Values,
     key: &'static keys::Key,
@@ -530,7 +575,7 @@ fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
     let priorities = parsed(values, &keys::LEADER_PRIORITIES, |text| {
         let priorities: Option<Vec<_>> = endpoints::items(text)?.into_iter().map(parse).collect();
         if let Some(priorities) = &priorities {
-            endpoints::refuse_twice(priorities.iter().map(|(id, _)| id), ToString::to_string)?;
+            endpoints::reject_duplicates(priorities.iter().map(|(id, _)| id), ToString::to_string)?;
         }
         Ok(priorities)
     })?;
@@ -561,15 +606,16 @@ fn read_log_dir(values: &Values) -> Result<PathBuf, ConfigError> {
     }
 }
 
-/// As in Kafka one and a half fetch timeouts (LeaderState), unless it is given.
+/// Reads the progress timeout, which defaults to 1.5 times the fetch timeout, as in Kafka's
+/// `LeaderState`.
 fn read_progress_timeout(values: &Values) -> Result<u64, ConfigError> {
-    let fetch_timeout: u64 = values.set_int(&keys::FETCH_TIMEOUT)?;
+    let fetch_timeout: u64 = values.required_int(&keys::FETCH_TIMEOUT)?;
     let given = values.int(&keys::PROGRESS_TIMEOUT)?;
     Ok(given.unwrap_or(fetch_timeout * 3 / 2))
 }
 
-/// Kafka's rule for topic names (org.apache.kafka.common.internals.Topic); it also keeps the name
-/// from being a path.
+/// Reads the topic name and validates it by Kafka's rules
+/// (`org.apache.kafka.common.internals.Topic`), which also prevent path traversal.
 fn read_topic_name(values: &Values) -> Result<String, ConfigError> {
     let name = values.text(&keys::TOPIC_NAME)?.unwrap_or_default();
     let legal = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
@@ -587,12 +633,12 @@ fn read_topic_id(values: &Values) -> Result<[u8; 16], ConfigError> {
 }
 
 fn read_segment_bytes(values: &Values) -> Result<u64, ConfigError> {
-    let bytes = values.set_int(&keys::SEGMENT_BYTES)?;
+    let bytes = values.required_int(&keys::SEGMENT_BYTES)?;
     Ok(values.int(&keys::INTERNAL_SEGMENT_BYTES)?.unwrap_or(bytes))
 }
 
 fn read_pin_cpus(values: &Values) -> Result<Vec<usize>, ConfigError> {
-    /// Linux counts no further (CPU_SETSIZE).
+    /// The number of CPUs in a Linux affinity mask (`CPU_SETSIZE`).
     const CPU_COUNT_MAX: usize = 1024;
     let Some(text) = values.text(&keys::PIN_CPUS)? else {
         return Ok(Vec::new());
@@ -600,12 +646,12 @@ fn read_pin_cpus(values: &Values) -> Result<Vec<usize>, ConfigError> {
     let items = text.split(',').map(|item| item.trim().parse().ok());
     let cpus: Option<Vec<usize>> = items.collect();
     cpus.filter(|cpus| cpus.iter().all(|cpu| *cpu < CPU_COUNT_MAX))
-        .filter(|cpus| endpoints::refuse_twice(cpus, ToString::to_string).is_ok())
+        .filter(|cpus| endpoints::reject_duplicates(cpus, ToString::to_string).is_ok())
         .ok_or_else(|| values.invalid(&keys::PIN_CPUS, None))
 }
 
-/// Limits of which one must fit into another.
-fn check_order_of_limits(values: &Values, faults: &mut Faults) {
+/// Checks the pairs of settings in which the first must not exceed the second.
+fn check_order_of_limits(values: &Values, faults: &mut ErrorCollector) {
     let pairs: [(&'static keys::Key, &'static keys::Key); 5] = [
         (&keys::RETRY_BACKOFF, &keys::RETRY_BACKOFF_MAX),
         (&keys::SLOW_DISK_GROUPS, &keys::SLOW_DISK_WINDOW),
@@ -614,15 +660,18 @@ fn check_order_of_limits(values: &Values, faults: &mut Faults) {
         (&keys::FRAME_BYTES_MAX, &keys::IN_FLIGHT_BYTES_MAX),
     ];
     for (small, large) in pairs {
-        if let (Ok(least), Ok(most)) = (values.set_int::<i64>(small), values.set_int(large))
-            && least > most
+        if let (Ok(least), Ok(most)) = (
+            values.required_int::<i64>(small),
+            values.required_int(large),
+        ) && least > most
         {
             faults.add(limits_out_of_order(values, (small, least), (large, most)));
         }
     }
 }
 
-/// Blames the larger limit if the file sets it, else the smaller one.
+/// Builds the error for two inconsistent limits. It is reported against `large` if that key is set
+/// explicitly, and otherwise against `small`.
 fn limits_out_of_order(
     values: &Values,
     (small, least): (&'static keys::Key, i64),

@@ -1,7 +1,8 @@
-//! Which listeners a node has, for whom, and what others are told of them.
+//! Determines a node's listeners, their roles and their advertised addresses, without binding any
+//! socket.
 //!
-//! Four keys say it together: listeners, advertised.listeners, controller.listener.names and
-//! listener.security.protocol.map. Nothing is bound here.
+//! They are defined jointly by `listeners`, `advertised.listeners`, `controller.listener.names` and
+//! `listener.security.protocol.map`.
 
 use super::endpoints::{self, ValueFault};
 use super::keys::{self, Key};
@@ -12,19 +13,19 @@ use quorate_security::{ListenerSettings, Protocol};
 use quorate_wire::ListenerKind;
 use std::net::IpAddr;
 
-/// A listener of this node.
+/// A named network listener of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
-    /// Its name, in capitals.
+    /// The listener's name, in uppercase.
     pub name: String,
-    /// Where to listen. An empty host: on all interfaces.
+    /// The address to bind. An empty host means all interfaces.
     pub bind: Endpoint,
-    /// What others are told. Never an empty or wildcard host.
+    /// The address advertised to clients and peers. Its host is never empty or a wildcard.
     pub advertised: Endpoint,
 }
 
 impl Listener {
-    /// Whether only this machine reaches it.
+    /// Returns whether the listener is bound to a loopback address.
     fn is_local(&self) -> bool {
         let host = &self.bind.host;
         let is_loopback = |address: IpAddr| address.is_loopback();
@@ -33,7 +34,7 @@ impl Listener {
 }
 
 impl ServerConfig {
-    /// Names of the listeners that other machines can reach and that encrypt nothing.
+    /// Returns the names of the unencrypted listeners that are reachable from other machines.
     #[must_use]
     pub fn plain_listeners(&self) -> Vec<&str> {
         let all = self.controller_listeners.iter();
@@ -48,11 +49,12 @@ impl ServerConfig {
     }
 }
 
-/// The hosts that stand for "all interfaces" in what others are told.
+/// The host names to advertise for listeners that are bound to all interfaces.
 pub(super) struct WildcardHosts {
-    /// For the raft default listener: as the voters' list names this node.
+    /// The host advertised for the Raft listener, taken from this node's entry in the voter list if
+    /// there is one.
     raft: String,
-    /// For all others.
+    /// The host advertised for all listeners except the Raft listener.
     other: String,
 }
 
@@ -72,10 +74,11 @@ impl WildcardHosts {
     }
 }
 
-/// `listeners` with what the other keys say about them.
-struct Named(Vec<(String, Endpoint)>);
+/// The names and bind addresses from `listeners`, against which the other listener keys are
+/// validated.
+struct BindAddresses(Vec<(String, Endpoint)>);
 
-impl Named {
+impl BindAddresses {
     fn position(&self, name: &str) -> Result<usize, ValueFault> {
         let found = self.0.iter().position(|(known, _)| known == name);
         found.ok_or_else(|| {
@@ -87,12 +90,12 @@ impl Named {
         })
     }
 
-    /// Positions of the listeners that `controller.listener.names` names, in its order.
+    /// Returns the indices of the listeners in `controller.listener.names`, in that key's order.
     fn controllers(&self, names: &str) -> Result<Vec<usize>, ValueFault> {
         let find = |name: &str| self.position(&name.to_uppercase());
         let found: Result<Vec<_>, _> = endpoints::items(names)?.into_iter().map(find).collect();
         let found = found?;
-        endpoints::refuse_twice(&found, |at| format!("listener {}", self.0[**at].0))?;
+        endpoints::reject_duplicates(&found, |at| format!("listener {}", self.0[**at].0))?;
         Ok(found)
     }
 
@@ -112,9 +115,9 @@ impl Named {
         let mut names = self.0.iter().map(|(name, _)| name);
         names.try_for_each(|name| protocol_of(map, name).map(drop))?;
         let mapped = endpoints::mapped_listeners(map)?;
-        endpoints::refuse_twice(&mapped, |name| format!("listener {name}"))?;
-        // A name that is no listener may be a slip for one that the map leaves open. Kafka's usual
-        // map also has the names of protocols.
+        endpoints::reject_duplicates(&mapped, |name| format!("listener {name}"))?;
+        // An unknown name may be a typo that leaves a real listener unsecured. Protocol names are
+        // allowed, because Kafka's usual map contains them.
         let is_open = |name: &String| protocol_of(None, name) == Ok(Protocol::Plaintext);
         let mut unmapped = self.0.iter().filter(|(name, _)| !mapped.contains(name));
         if unmapped.any(|(name, _)| is_open(name)) {
@@ -125,10 +128,11 @@ impl Named {
     }
 }
 
-/// Controller listeners in the order of `controller.listener.names`, then client listeners.
+/// Returns the controller listeners, in the order of `controller.listener.names`, and the client
+/// listeners.
 ///
 /// # Errors
-/// The first key of the four that is missing or wrong.
+/// Fails on the first listener setting that is missing or invalid.
 pub(super) fn read(
     values: &Values,
     hosts: &WildcardHosts,
@@ -136,8 +140,8 @@ pub(super) fn read(
     let named = required(values, &keys::LISTENERS, |text| {
         let listeners = endpoints::parse_listeners(text)?;
         let addresses = listeners.iter().map(|(_, bind)| bind.to_string());
-        endpoints::refuse_twice(addresses, String::clone)?;
-        Ok(Named(listeners))
+        endpoints::reject_duplicates(addresses, String::clone)?;
+        Ok(BindAddresses(listeners))
     })?;
     check_security(values, &named)?;
     let names = &keys::CONTROLLER_LISTENER_NAMES;
@@ -171,8 +175,9 @@ fn required<T>(
     parsed(values, key, parse)?.ok_or_else(|| values.missing(key))
 }
 
-/// Blames the map if there is one, else the listener that is named like a protocol.
-fn check_security(values: &Values, named: &Named) -> Result<(), ConfigError> {
+/// Validates the listeners' security protocols. An error is reported against the protocol map if it
+/// is set, and otherwise against `listeners`.
+fn check_security(values: &Values, named: &BindAddresses) -> Result<(), ConfigError> {
     let map = &keys::LISTENER_SECURITY_PROTOCOL_MAP;
     let text = values.text(map)?;
     let key = if text.is_some() {
@@ -193,10 +198,10 @@ fn protocol_of(map: Option<&str>, name: &str) -> Result<Protocol, ValueFault> {
     })
 }
 
-/// The listeners with their protocols.
+/// Resolves the security protocol of each listener.
 ///
 /// # Errors
-/// A protocol that does not exist.
+/// Fails if a protocol is unknown.
 pub(super) fn secured(
     values: &Values,
     kind: ListenerKind,
@@ -221,14 +226,14 @@ fn listener(
     advertised: &[(String, Endpoint)],
     wildcard: &str,
 ) -> Listener {
-    let told = advertised.iter().find(|(known, _)| known == name);
-    let mut told = told.map_or(bind, |(_, endpoint)| endpoint).clone();
-    if endpoints::is_wildcard(&told.host) {
-        told.host = wildcard.into();
+    let endpoint = advertised.iter().find(|(known, _)| known == name);
+    let mut endpoint = endpoint.map_or(bind, |(_, endpoint)| endpoint).clone();
+    if endpoints::is_wildcard(&endpoint.host) {
+        endpoint.host = wildcard.into();
     }
     Listener {
         name: name.clone(),
         bind: bind.clone(),
-        advertised: told,
+        advertised: endpoint,
     }
 }

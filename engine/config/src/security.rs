@@ -1,10 +1,11 @@
-//! The keys of a node's security. Each setting counts, or the node says why it does not.
+//! Reads a node's security settings. A setting that cannot take effect produces an error or a
+//! warning.
 
 mod warnings;
 
 pub(super) use warnings::warnings;
 
-use super::error::Faults;
+use super::error::ErrorCollector;
 use super::values::Values;
 use super::{
     AUTHORIZERS, ConfigError, Listener, ValueFault, keys, listeners, read_log_dir, read_topic_name,
@@ -20,7 +21,7 @@ pub(super) fn read_security(
     node_id: NodeId,
     controllers: &[Listener],
     clients: &[Listener],
-    faults: &mut Faults,
+    faults: &mut ErrorCollector,
 ) -> NodeSettings {
     let mut listeners = faults.take(listeners::secured(
         values,
@@ -46,8 +47,8 @@ pub(super) fn read_security(
         None => false,
         Some(_) => faults.take(values.one_of(&keys::AUTHORIZER, AUTHORIZERS)),
     };
-    // Its range is checked here, and its value for each listener where it is used.
-    faults.take(values.set_int::<u64>(&keys::MAX_REAUTH));
+    // Only the range is checked here. Each listener reads the value where it is used.
+    faults.take(values.required_int::<u64>(&keys::MAX_REAUTH));
     NodeSettings {
         node_id,
         topic: faults.take(read_topic_name(values)),
@@ -61,22 +62,25 @@ pub(super) fn read_security(
     }
 }
 
-/// The listener and the rest of a key behind `listener.name.`.
+/// Splits `listener.name.NAME.KEY` into `(NAME, KEY)`.
 fn split(key: &str) -> (&str, &str) {
     let rest = key.strip_prefix("listener.name.");
     rest.and_then(|rest| rest.split_once('.'))
         .unwrap_or_default()
 }
 
-/// A key for a listener that does not exist leaves the one that was meant open. A name in a
-/// complete protocol map is no typo: nodes with different listeners may share their settings.
+/// Rejects per-listener settings for unknown listeners, because a typo would leave the intended
+/// listener unsecured.
+///
+/// Names from a protocol map that covers all listeners are accepted, because nodes with different
+/// listeners may share their settings.
 fn check_listener_keys(values: &Values, all: &[ListenerSettings]) -> Result<(), ConfigError> {
     let map = values.text(&keys::LISTENER_SECURITY_PROTOCOL_MAP)?;
     let mapped = crate::endpoints::mapped_listeners(map).unwrap_or_default();
     let is_complete = all.iter().all(|one| mapped.contains(&one.name));
     let mapped = mapped.iter().filter(|_| is_complete);
     let names: Vec<&String> = mapped.chain(all.iter().map(|one| &one.name)).collect();
-    for (key, entry) in &values.of_listeners {
+    for (key, entry) in &values.per_listener {
         let (name, rest) = split(key);
         if !names.iter().any(|known| known.eq_ignore_ascii_case(name)) {
             let known: Vec<&str> = all.iter().map(|one| &*one.name).collect();

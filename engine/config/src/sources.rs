@@ -1,5 +1,5 @@
-//! A configuration from several sources: a file, and settings that a program, a command line or the
-//! environment lays over it. A message names the source of the setting that it is about.
+//! Layered configuration: a file, overridden by settings from the application, the command line or
+//! the environment. Error messages name the source of the offending setting.
 
 use crate::{ServerConfig, host_name, keys, values, variables};
 use quorate_properties::{Property, entries, text_of};
@@ -7,29 +7,31 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The checks know a setting by its line. Settings outside the file count from here, and their
-/// numbers all have the same length.
+/// The first synthetic line number for settings that do not come from the file.
+///
+/// Validation identifies settings by line, and these numbers are later replaced with source names
+/// in messages. They all have the same length, so none is a prefix of another.
 const FIRST_LINE: usize = 1_000_000_000;
 
 #[derive(Clone)]
 struct Setting {
     key: String,
     value: String,
-    /// Such as `--set`.
+    /// The origin of the setting as shown in messages, such as `--set`.
     source: String,
 }
 
-/// The sources of one configuration.
+/// An optional configuration file together with the settings that override it.
 #[derive(Clone)]
 pub struct Sources {
-    /// Stands for the file in messages, if there is none.
+    /// The name shown in messages in place of a path when there is no file.
     name: &'static str,
     file: Option<PathBuf>,
     settings: Vec<Setting>,
 }
 
-/// The name under which the checks know a key.
-fn own_name(key: &str) -> String {
+/// Returns the canonical name of `key`, resolving aliases.
+fn canonical_name(key: &str) -> String {
     let of_table = keys::find(key).map(|key| key.name.to_owned());
     of_table
         .or_else(|| values::listener_key(key))
@@ -37,7 +39,7 @@ fn own_name(key: &str) -> String {
 }
 
 impl Sources {
-    /// Begins with the keys of `file`.
+    /// Creates a configuration based on `file`. If there is no file, messages use `name` instead.
     #[must_use]
     pub fn new(name: &'static str, file: Option<PathBuf>) -> Self {
         Self {
@@ -47,10 +49,10 @@ impl Sources {
         }
     }
 
-    /// Sets a key, in place of its value in the file and in earlier calls.
+    /// Sets a key, overriding the file and earlier calls. `source` names its origin in messages.
     pub fn set(&mut self, source: &str, key: &str, value: impl ToString) {
-        let name = own_name(key);
-        self.settings.retain(|one| own_name(&one.key) != name);
+        let name = canonical_name(key);
+        self.settings.retain(|one| canonical_name(&one.key) != name);
         self.settings.push(Setting {
             key: key.to_owned(),
             value: value.to_string(),
@@ -58,11 +60,12 @@ impl Sources {
         });
     }
 
-    /// Sets the keys of the `QUORATE_*` variables, apart from those in `flags`. Returns a warning
-    /// for each variable that is far from all keys.
+    /// Applies the `QUORATE_*` environment variables, except those listed in `flags`. Returns a
+    /// warning for each variable that resembles no key.
     ///
     /// # Errors
-    /// A variable looks like a key and is none, so a guard may be missing.
+    /// Fails if a variable looks like a misspelled key, because it may be an intended security
+    /// setting. Also fails on conflicting or non-UTF-8 values.
     pub fn set_variables(
         &mut self,
         environment: impl Iterator<Item = (OsString, OsString)>,
@@ -75,17 +78,17 @@ impl Sources {
         Ok(found.warnings)
     }
 
-    /// The keys that are set beside the file.
+    /// Returns the keys that were set from sources other than the file.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.settings.iter().map(|one| &*one.key)
     }
 
-    /// The value of a key and its source, unless the key is absent or empty.
+    /// Returns the value of `key` and its source, or `None` if the key is unset or empty.
     ///
     /// # Errors
-    /// The file cannot be read.
+    /// Fails if the file cannot be read.
     pub fn get(&self, key: &keys::Key) -> Result<Option<(String, String)>, String> {
-        let is_it = |name: &str| own_name(name) == key.name;
+        let is_it = |name: &str| canonical_name(name) == key.name;
         let found = match self.settings.iter().find(|one| is_it(&one.key)) {
             Some(one) => Some((one.value.trim().to_owned(), one.source.clone())),
             None => entries(&self.file_text()?)
@@ -99,14 +102,15 @@ impl Sources {
         Ok(found.filter(|(value, _)| !value.is_empty()))
     }
 
-    /// The configuration, and a warning for each value that may not mean what was intended.
+    /// Merges and validates all sources. Returns the configuration, and warnings about values that
+    /// may not do what was intended.
     ///
     /// # Errors
-    /// All faults, in one line.
+    /// Returns a single-line message that lists all problems.
     pub fn read(&self) -> Result<(ServerConfig, Vec<String>), String> {
         let text = self.file_text()?;
-        let replaced: Vec<String> = self.keys().map(own_name).collect();
-        let is_replaced = |entry: &Property| replaced.contains(&own_name(&entry.key));
+        let replaced: Vec<String> = self.keys().map(canonical_name).collect();
+        let is_replaced = |entry: &Property| replaced.contains(&canonical_name(&entry.key));
         let of_file = entries(&text).filter(|entry| !entry.as_ref().is_ok_and(is_replaced));
         let others = self.settings.iter().zip(FIRST_LINE..).map(|(one, line)| {
             let (key, value) = (one.key.clone(), one.value.clone());
@@ -137,7 +141,7 @@ impl Sources {
             })
     }
 
-    /// Names the source wherever a message has the line of a setting outside the file.
+    /// Replaces the synthetic line numbers in a message with the names of the settings' sources.
     fn with_sources(&self, mut text: String) -> String {
         let in_file = format!("{}:", self.path().display());
         for (setting, line) in self.settings.iter().zip(FIRST_LINE..) {

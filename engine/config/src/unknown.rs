@@ -1,11 +1,11 @@
-//! Advice for a key that Quorate does not have. It is misspelt, or only Kafka has it.
+//! Hints for unknown keys, which are either misspelled or specific to Kafka.
 //!
-//! A similar name is suggested only for a slip of a few letters. Kafka's `log.segment.bytes`
-//! resembles `log.max.bytes`, but an operator who followed that hint would limit the log.
+//! A similar name is suggested only for a typo of a few letters. Kafka's `log.segment.bytes`
+//! resembles `log.max.bytes`, but an operator who followed that hint would limit the log's size.
 
 use crate::keys;
 
-/// Beginnings of Kafka's keys for brokers, topics and the JVM.
+/// The prefixes of Kafka-only keys for brokers, topics and the JVM.
 const KAFKA: &[&str] = &[
     "auto.",
     "background.",
@@ -40,7 +40,7 @@ const KAFKA: &[&str] = &[
 const POLICY: &str = "`quorate quorum policy` sets which records the log keeps";
 const REQUEST: &str = "quorate.frame.max.bytes sets the largest request";
 
-/// Beginnings of Kafka's keys whose task Quorate solves in another way.
+/// The prefixes of Kafka keys that have a different equivalent in Quorate, each with a hint.
 const INSTEAD: &[(&str, &str)] = &[
     ("broker.id", "node.id sets the id of a node"),
     (
@@ -66,31 +66,31 @@ const INSTEAD: &[(&str, &str)] = &[
     ("socket.request.max.", REQUEST),
 ];
 
-/// Whether an unknown key is one of Kafka's.
-pub(crate) fn is_kafkas(key: &str) -> bool {
+/// Returns whether an unknown key looks like a Kafka-only setting.
+pub(crate) fn is_kafka_only(key: &str) -> bool {
     instead(key).is_some() || KAFKA.iter().any(|start| key.starts_with(start))
 }
 
-/// Quorate's way to do what a key of Kafka does.
+/// Returns a hint about Quorate's equivalent of a Kafka key, if there is one.
 pub(crate) fn instead(key: &str) -> Option<&'static str> {
     let found = INSTEAD.iter().find(|(start, _)| key.starts_with(start));
     found.map(|(_, hint)| *hint)
 }
 
-/// An unknown key and its remedy. A line without a value may be a password, so it is not printed
-/// unless it resembles a key.
+/// Builds the error message for an unknown key. A line without a value may be a stray password, so
+/// it is printed only if it resembles a key.
 pub(crate) fn describe(key: &str, value: &str) -> String {
     let has_value = !value.trim_matches('=').is_empty();
-    match has_value || is_kafkas(key) || keys::misspelt(key).is_some() {
+    match has_value || is_kafka_only(key) || keys::misspelt(key).is_some() {
         true => format!("unknown key {key:?}. {}", advice(key)),
         false => "unknown key without a value. Remove the line, or join it with the line before"
             .to_owned(),
     }
 }
 
-/// The remedy for an unknown key.
+/// Returns advice on how to fix an unknown key.
 fn advice(key: &str) -> String {
-    if is_kafkas(key) {
+    if is_kafka_only(key) {
         let hint = instead(key)
             .map(|hint| format!(". {hint}"))
             .unwrap_or_default();

@@ -1,9 +1,9 @@
-//! A configuration file's entries, matched against the table of keys and read as typed values.
+//! Typed access to the properties of a configuration file.
 //!
-//! Older names are resolved here, unknown ones refused. What values mean together is
-//! [`super::ServerConfig`]'s matter.
+//! Aliases are resolved and unknown keys are rejected here. Checks that involve several keys belong
+//! to [`super::ServerConfig`].
 
-use super::error::{Faults, stray_text};
+use super::error::{ErrorCollector, stray_text};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
 use quorate_properties::{PropertiesError, Property, with_home};
@@ -12,17 +12,18 @@ use quorate_storage::LogConfig;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The entries of one file, by the key's own name.
+/// The properties of a configuration file, indexed by canonical key name.
 pub(super) struct Values {
     path: PathBuf,
     entries: BTreeMap<&'static str, Property>,
-    /// Keys behind `listener.name.NAME.`, in small letters.
-    pub(super) of_listeners: BTreeMap<String, Property>,
-    /// Values that are allowed, but may not mean what the operator expects.
+    /// The per-listener settings (`listener.name.NAME.*`), keyed by their full name in lowercase.
+    pub(super) per_listener: BTreeMap<String, Property>,
+    /// Warnings about values that are valid but may not do what the operator intends.
     pub(super) warnings: Vec<String>,
 }
 
-/// Any text is a path, so a mistake in one is no fault. The warning names the path that counts.
+/// Returns a warning with the effective path if a path setting is relative or looks mistyped. This
+/// cannot be an error, because any text is a valid path.
 fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option<String> {
     let paths = [
         &keys::LOG_DIRS,
@@ -44,8 +45,8 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
     ))
 }
 
-/// Reduces a segment size that Kafka allows and the log does not, and returns the warning. Files
-/// with such a size must start.
+/// Clamps a segment size that Kafka allows but the log does not, and returns a warning. Such a
+/// configuration must still start.
 fn reduce_segment_size(
     file: &Path,
     Property { key, value, line }: &mut Property,
@@ -63,10 +64,10 @@ fn reduce_segment_size(
     ))
 }
 
-/// The key of a listener as it is kept, if it is one of those that listeners have.
+/// Returns the canonical form of a per-listener key, or `None` if `name` is not one.
 pub(super) fn listener_key(name: &str) -> Option<String> {
     let (listener, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    // Also that of one mechanism.
+    // This also accepts the JAAS key of a specific SASL mechanism.
     let is_login = key.ends_with(".sasl.jaas.config");
     let mut known = STORE_KEYS.iter().chain(LOGIN_KEYS).chain(NODE_KEYS);
     (is_login || known.any(|known| *known == key)).then(|| {
@@ -75,7 +76,7 @@ pub(super) fn listener_key(name: &str) -> Option<String> {
     })
 }
 
-/// Two names of one key must have the same value.
+/// Checks that two aliases of the same key have the same value.
 fn check_repeated(path: &Path, earlier: &Property, property: Property) -> Result<(), ConfigError> {
     if earlier.value == property.value {
         return Ok(());
@@ -88,11 +89,12 @@ fn check_repeated(path: &Path, earlier: &Property, property: Property) -> Result
 }
 
 impl Values {
-    /// Matches the entries with the table. Those that do not match go to `faults`.
+    /// Indexes the properties by key, recording syntax errors, unknown keys and conflicts in
+    /// `faults`.
     pub(super) fn new(
         path: &Path,
         entries: impl Iterator<Item = Result<Property, PropertiesError>>,
-        faults: &mut Faults,
+        faults: &mut ErrorCollector,
     ) -> Self {
         let syntax = |source| ConfigError::Syntax {
             path: path.to_owned(),
@@ -101,7 +103,7 @@ impl Values {
         let mut values = Self {
             path: path.to_owned(),
             entries: BTreeMap::new(),
-            of_listeners: BTreeMap::new(),
+            per_listener: BTreeMap::new(),
             warnings: Vec::new(),
         };
         for entry in entries {
@@ -120,7 +122,7 @@ impl Values {
 
     fn add(&mut self, property: Property) -> Result<(), ConfigError> {
         if let Some(key) = listener_key(&property.key) {
-            let earlier = self.of_listeners.entry(key).or_insert(property.clone());
+            let earlier = self.per_listener.entry(key).or_insert(property.clone());
             return check_repeated(&self.path, earlier, property);
         }
         let Some(key) = keys::find(&property.key) else {
@@ -136,38 +138,39 @@ impl Values {
         check_repeated(&self.path, earlier, property)
     }
 
-    /// Path of the file.
+    /// Returns the path of the configuration file.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The entry as it stands in the file. An empty value counts as absent, as in Kafka's
-    /// templates.
+    /// Returns the property that explicitly sets `key`. An empty value counts as unset, as in
+    /// Kafka's templates.
     pub(super) fn entry(&self, key: &Key) -> Option<&Property> {
         self.entries
             .get(key.name)
             .filter(|entry| !entry.value.is_empty())
     }
 
-    /// The keys of certificates and logins that the file sets, also those of single listeners.
+    /// Returns the configured TLS and SASL settings, including per-listener ones.
     pub(super) fn security(&self) -> BTreeMap<String, String> {
         let known = STORE_KEYS.iter().chain(LOGIN_KEYS).chain(NODE_KEYS);
         let common = known.filter_map(|key| {
             let value = self.entries.get(key)?.value.clone();
             Some(((*key).to_owned(), value))
         });
-        let own = self.of_listeners.iter();
+        let own = self.per_listener.iter();
         let all = common.chain(own.map(|(key, entry)| (key.clone(), entry.value.clone())));
-        // There an empty value says something.
+        // For this key, an empty value is meaningful: it disables host name verification.
         let says = |key: &str| key.ends_with("ssl.endpoint.identification.algorithm");
         all.filter(|(key, value)| !value.is_empty() || says(key))
             .collect()
     }
 
-    /// The text of `key` or its default; `None` if it is absent and the default is derived.
+    /// Returns the value of `key` or its default, or `None` if it is unset and has no fixed
+    /// default.
     ///
     /// # Errors
-    /// The key must be given and is not.
+    /// Fails if a required key is missing.
     pub(super) fn text(&self, key: &'static Key) -> Result<Option<&str>, ConfigError> {
         if let Some(entry) = self.entry(key) {
             return Ok(Some(&entry.value));
@@ -179,10 +182,10 @@ impl Values {
         }
     }
 
-    /// The number of `key`; `None` if it is absent and the default is derived.
+    /// Returns the integer value of `key`, or `None` if it is unset and has no fixed default.
     ///
     /// # Errors
-    /// Not a number, or not in the key's range.
+    /// Fails if the value is not an integer in the key's range, or a required key is missing.
     pub(super) fn int<N: TryFrom<i64>>(&self, key: &'static Key) -> Result<Option<N>, ConfigError> {
         let Kind::Int { min, max, .. } = key.kind else {
             panic!("{} is no number", key.name)
@@ -196,19 +199,22 @@ impl Values {
         fits.map(Some).ok_or_else(|| self.invalid(key, None))
     }
 
-    /// The number of a key that always has one.
+    /// Returns the integer value of a key that is required or has a fixed default.
     ///
     /// # Errors
-    /// As [`Values::int`].
-    pub(super) fn set_int<N: TryFrom<i64>>(&self, key: &'static Key) -> Result<N, ConfigError> {
+    /// Fails like [`Values::int`].
+    pub(super) fn required_int<N: TryFrom<i64>>(
+        &self,
+        key: &'static Key,
+    ) -> Result<N, ConfigError> {
         let number = self.int(key)?;
         Ok(number.expect("the key has a default or is required"))
     }
 
-    /// The truth value of `key`.
+    /// Returns the boolean value of `key`.
     ///
     /// # Errors
-    /// Neither `true` nor `false`, in any case of letters as Kafka takes them.
+    /// Fails unless the value is `true` or `false`, ignoring case as Kafka does.
     pub(super) fn bool(&self, key: &'static Key) -> Result<bool, ConfigError> {
         match self.text(key)?.map(str::to_ascii_lowercase).as_deref() {
             Some("true") => Ok(true),
@@ -217,10 +223,10 @@ impl Values {
         }
     }
 
-    /// The value that `choices` pairs with the word of `key`, in any case of letters.
+    /// Looks up the value of `key` in `choices`, ignoring case.
     ///
     /// # Errors
-    /// Another word.
+    /// Fails if no choice matches.
     pub(super) fn one_of<T: Copy>(
         &self,
         key: &'static Key,
@@ -235,8 +241,7 @@ impl Values {
             .ok_or_else(|| self.invalid(key, None))
     }
 
-    /// The error of a value that is not allowed, with `fault` beside the table's words if there is
-    /// more to say.
+    /// Builds the error for an invalid value of `key`, with `fault` as an optional specific reason.
     pub(super) fn invalid(&self, key: &'static Key, fault: Option<ValueFault>) -> ConfigError {
         let Some(entry) = self.entries.get(key.name) else {
             return self.missing(key);
@@ -249,7 +254,7 @@ impl Values {
         }
     }
 
-    /// The error of a key that must be given.
+    /// Builds the error for a missing required key.
     pub(super) fn missing(&self, key: &'static Key) -> ConfigError {
         ConfigError::MissingKey {
             path: self.path.clone(),

@@ -1,7 +1,9 @@
-//! Keys from the environment: `QUORATE_LOG_MAX_BYTES` sets `log.max.bytes`.
+//! Reads settings from environment variables. For example, `QUORATE_LOG_MAX_BYTES` sets
+//! `log.max.bytes`.
 //!
-//! Other programs set variables with this prefix too, so an unknown one need not be a mistake. But
-//! one that resembles a key is refused, because the operator may rely on it as a guard.
+//! Other software also sets variables with this prefix, so an unknown one only causes a warning. A
+//! variable that resembles a key is rejected, because it may be a security setting that the
+//! operator relies on.
 
 use crate::{keys, unknown, values};
 use std::collections::BTreeMap;
@@ -9,15 +11,15 @@ use std::ffi::OsString;
 
 const PREFIX: &str = "QUORATE_";
 
-/// The keys of an environment.
+/// The settings found in the environment.
 #[derive(Debug, Default)]
 pub(crate) struct Variables {
-    /// The variable and the value of each key.
+    /// A map from each configuration key to the name and value of the variable that sets it.
     pub keys: BTreeMap<String, (String, String)>,
     pub warnings: Vec<String>,
 }
 
-/// Reads all variables with the prefix, apart from those in `flags`.
+/// Reads all `QUORATE_*` variables, except those listed in `flags`.
 pub(crate) fn read(
     environment: impl Iterator<Item = (OsString, OsString)>,
     flags: &[&str],
@@ -34,7 +36,7 @@ pub(crate) fn read(
         }
         let name = dotted(rest);
         let Some(key) = key_of(&name) else {
-            if resembles_key(&name) || flags.iter().any(|flag| is_slip(&upper, flag)) {
+            if resembles_key(&name) || flags.iter().any(|flag| is_typo(&upper, flag)) {
                 return Err(refusal(&variable, &name, flags));
             }
             let warning = format!("{variable} names no key, so the node ignores it");
@@ -52,7 +54,8 @@ pub(crate) fn read(
     Ok(found)
 }
 
-/// As in Kafka's images: `_` stands for a dot, `__` for `_`, and `___` for `-`.
+/// Converts a variable name to a key name. As in Kafka's container images, `_` becomes `.`, `__`
+/// becomes `_`, and `___` becomes `-`.
 fn dotted(name: &str) -> String {
     let name = name.to_lowercase().replace("___", "-");
     let parts: Vec<String> = name
@@ -62,7 +65,7 @@ fn dotted(name: &str) -> String {
     parts.join("_")
 }
 
-/// Keys that begin with `quorate.` need not repeat that word.
+/// Returns the canonical key for a dotted variable name, in which a leading `quorate.` is optional.
 fn key_of(name: &str) -> Option<String> {
     let known = keys::find(name).or_else(|| keys::find(&format!("quorate.{name}")));
     known
@@ -70,7 +73,8 @@ fn key_of(name: &str) -> Option<String> {
         .or_else(|| values::listener_key(name))
 }
 
-/// Kubernetes sets such variables for each service whose name begins with `quorate`.
+/// Returns whether the variable is one that Kubernetes injects for a service whose name starts with
+/// `quorate`.
 fn is_service_link(name: &str, value: &OsString) -> bool {
     let name = format!("_{name}");
     let is_url = value.to_string_lossy().contains("://");
@@ -91,14 +95,15 @@ fn resembles_key(name: &str) -> bool {
         let key = key.name.strip_prefix("quorate.").unwrap_or(key.name);
         first_word(name).is_some() && first_word(key) == first_word(name)
     };
-    unknown::is_kafkas(name)
+    unknown::is_kafka_only(name)
         || keys::misspelt(name).is_some()
         || keys::misspelt(&format!("quorate.{name}")).is_some()
         || keys::ALL.iter().any(shares_start)
 }
 
-/// Such as `QUORATE_CONFIG_FILE` or `QUORATE_CONF` for `QUORATE_CONFIG`.
-fn is_slip(variable: &str, flag: &str) -> bool {
+/// Returns whether `variable` is a likely typo of `flag`, such as `QUORATE_CONF` or
+/// `QUORATE_CONFIG_FILE` for `QUORATE_CONFIG`.
+fn is_typo(variable: &str, flag: &str) -> bool {
     let allowed = (flag.len() - PREFIX.len()) / 2;
     variable.starts_with(flag) || strsim::levenshtein(variable, flag) <= allowed.min(3)
 }
@@ -107,7 +112,7 @@ fn refusal(variable: &str, name: &str, flags: &[&str]) -> String {
     let as_variable = |key: &str| format!("{PREFIX}{}", key.to_uppercase().replace('.', "_"));
     let flag = flags
         .iter()
-        .find(|flag| is_slip(&variable.to_uppercase(), flag));
+        .find(|flag| is_typo(&variable.to_uppercase(), flag));
     let similar = flag
         .map(|flag| (*flag).to_owned())
         .or_else(|| keys::misspelt(name).map(as_variable));

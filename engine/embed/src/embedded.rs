@@ -1,14 +1,14 @@
-//! A node as a value of a program.
+//! The public API for running a node inside an application.
 
 mod admin;
 mod apply;
+mod ask_leader;
 pub(crate) mod backup;
+mod call_runner;
 pub(crate) mod config;
-mod contact;
 mod directory;
 mod free_port;
-mod inquiry;
-mod life;
+mod lifecycle;
 pub(crate) mod node;
 pub(crate) mod recovery;
 pub(crate) mod test_quorum;

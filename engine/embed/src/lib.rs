@@ -1,14 +1,9 @@
-//! A replicated, durable state inside a Rust program.
+//! A replicated, durable state machine. Start with [`StateMachine`], [`Node`] and [`Config`], and
+//! use [`TestQuorum`] in tests.
 //!
-//! Implement [`StateMachine`], and start a [`Node`] in each of three processes. A proposal on any
-//! of them is applied once on all of them. docs/embedding.md leads through the steps, and
-//! `examples` has three whole programs. [`TestQuorum`] runs a quorum inside a test.
-//!
-//! A node takes no signal, panic hook, logger or limit of the process. It logs through `tracing`.
-
+#![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod crew;
 mod embedded;
 mod link;
 #[doc(hidden)]
@@ -19,6 +14,7 @@ mod process;
 mod released;
 #[doc(hidden)]
 pub mod start;
+mod thread_group;
 
 pub use embedded::backup::write_backup;
 pub use embedded::config::Config;
@@ -29,10 +25,14 @@ pub use embedded::test_quorum::TestQuorum;
 pub use machine::file_system::FileSystem;
 #[doc(hidden)]
 pub use process::{Controls, Process, StopRequest};
+/// The client library, whose `Client` is returned by [`Node::client`].
+pub use quorate_client as client;
 #[doc(inline)]
 pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]
 pub use quorate_security::CertificateRules;
+#[doc(hidden)]
+pub use quorate_security::{client_chain_verifier, server_chain_verifier};
 #[doc(inline)]
 pub use quorate_state::{
     Applied, Committed, Error, Fault, Health, Peer, Pending, Proposal, Record, Save, Snapshot,

@@ -1,13 +1,13 @@
-//! From a configuration to a running node: `server.rs` has the order of steps.
+//! Node startup. `server.rs` runs the steps in order.
 
 pub(crate) mod directory;
 mod error;
 pub mod flush_probe;
-mod mending;
 mod opened;
 mod other_quorum;
 mod placement;
 mod ports;
+mod repair;
 mod security;
 pub mod server;
 mod warnings;

@@ -1,4 +1,4 @@
-//! The example with a state on disk loses the power of all its disks. It needs root.
+//! Cuts the power to all disks of the `stored_counters` example. This test needs root.
 
 #[allow(dead_code)]
 #[path = "embedded/example.rs"]
@@ -8,8 +8,8 @@ mod example;
 mod quorum;
 
 use example::Example;
-use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
-use quorum::{Quorum, until};
+use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, wait_for};
+use quorum::Quorum;
 
 #[test]
 fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() {
@@ -21,8 +21,8 @@ fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() 
         has_write_cache: true,
         speed: DiskSpeed::UNLIMITED,
     };
-    let parent = quorum.dir(0).with_file_name("");
-    let mut disks = [(); 3].map(|()| ModelDisk::new(&parent, model).unwrap());
+    let parent = quorum.cluster.directory();
+    let mut disks = [(); 3].map(|()| ModelDisk::new(parent, model).unwrap());
     let start = |disks: &[ModelDisk; 3]| {
         [0, 1, 2].map(|id| Example::start_in(&disks[id].path(), "stored_counters", &quorum, id))
     };
@@ -34,7 +34,7 @@ fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() 
         }
         let [before] = nodes[2].numbers("get open");
         nodes[1].tell("add open 60000");
-        let [seen] = until("a part of them", || {
+        let [seen] = wait_for("a part of them", || {
             Some(nodes[2].numbers("get open")).filter(|[sum]| *sum > before + 2000)
         });
         for disk in &disks {

@@ -1,15 +1,16 @@
-//! A state that blocks for a minute. This test measures the memory of its process.
+//! Blocks a state machine for a minute. The test measures memory, so it needs its own process.
 
 #[allow(dead_code)]
 #[path = "embedded/quorum.rs"]
 mod quorum;
 
 use quorate_engine::{Error, Node, Proposal};
+use quorate_testbed::poll_until;
 use quorum::{Quorum, counter, leader};
 use std::time::Duration;
 
-/// Other tests can keep the disk busy for longer than the default timeout.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// The timeout for calls, which is long because other tests can keep the disk busy.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 fn resident_mib() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
@@ -17,7 +18,7 @@ fn resident_mib() -> usize {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods)] // no loop runs on this thread
+#[allow(clippy::disallowed_methods)] // the delay is an input, and blocks no event loop
 fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
     let quorum = Quorum::of(3);
     let nodes = [0, 1, 2].map(|id| {
@@ -25,10 +26,10 @@ fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
             .config(id)
             .format_if_empty()
             .set("internal.metadata.log.segment.bytes", 8 << 20)
-            .set("metadata.log.max.record.bytes.between.snapshots", 20 << 20)
-            .set("controller.quorum.fetch.timeout.ms", 5000);
+            .set("metadata.log.max.record.bytes.between.snapshots", 20 << 20);
         Node::start(config, counter(None)).unwrap()
     });
+    quorum.wait_for_bootstrap(0..3);
     let first = leader(&nodes);
     let (blocked, other) = (&nodes[first], &nodes[(first + 1) % 3]);
     let (release, gate) = std::sync::mpsc::channel::<()>();
@@ -36,10 +37,11 @@ fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
     let commit_mib = |mib| {
         for _ in 0..mib {
             let proposal = Proposal {
-                timeout: PATIENCE,
+                timeout: TIMEOUT,
                 ..vec![1; 1 << 20].into()
             };
             other.propose(proposal).wait().unwrap();
+            // The pacing keeps the state machine blocked for a minute.
             std::thread::sleep(Duration::from_millis(100));
         }
         resident_mib()
@@ -47,8 +49,10 @@ fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
     let (early, late) = (commit_mib(200), commit_mib(400));
     assert!(late < early + 150, "from {early} to {late} MiB");
     drop(release);
-    // On a busy disk, its state needs longer for the backlog than one read waits.
-    let mut reads = (0..30).map(|_| blocked.read(|state| state.count).wait());
-    let count = reads.find(|read| !matches!(read, Err(Error::Unavailable(_))));
+    // On a busy disk, applying the backlog can take longer than the timeout of one read.
+    let count = poll_until(TIMEOUT, || {
+        let read = blocked.read(|state| state.count).wait();
+        Some(read).filter(|read| !matches!(read, Err(Error::Unavailable(_))))
+    });
     assert_eq!(count.expect("the state catches up").unwrap(), 600);
 }

@@ -1,11 +1,13 @@
-//! A node leaves nothing behind in its host. This test needs a process of its own.
+//! Checks that a stopped node leaks no resources. The test needs its own process to count them.
 
 use quorate_engine::{Committed, Config, Node, Proposal, Snapshot, StateMachine};
-use quorate_testbed::PortBlock;
+use quorate_testbed::{
+    Cluster, SKIP_BOOTSTRAP_WAIT, WAIT_LIMIT, capture_embedded_logs, poll_until,
+};
 use std::{fs, io, time::Duration};
 
-/// Other tests can keep the disk busy for longer than the default timeout.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// The timeout for calls, which is long because other tests can keep the disk busy.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 struct Counter(u64);
 
@@ -21,7 +23,7 @@ impl StateMachine for Counter {
     }
 }
 
-/// The descriptors, threads, signal settings and limits of this process.
+/// Returns this process's descriptor count, thread count, signal dispositions and resource limits.
 fn host() -> (usize, Vec<String>, String) {
     let read = |name| fs::read_to_string(format!("/proc/self/{name}")).unwrap();
     let is_kept = |line: &&str| {
@@ -42,27 +44,25 @@ fn host() -> (usize, Vec<String>, String) {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods)] // no loop runs on this thread
 fn a_thousand_starts_leave_the_host_as_it_was() {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let ports = PortBlock::acquire().unwrap();
-    let voters = format!("1@127.0.0.1:{}", ports.base());
+    capture_embedded_logs();
+    let cluster: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "node-").unwrap();
+    let voters = format!("1@127.0.0.1:{}", cluster.base_port());
     let before = host();
     for start in 1..=1000 {
-        let config = Config::new(dir.path(), 1, &voters)
+        let config = Config::new(cluster.directory(), 1, &voters)
             .set("internal.metadata.log.segment.bytes", 65536)
+            .set(SKIP_BOOTSTRAP_WAIT.0, start == 1)
             .format_if_empty();
         let node = Node::start(config, Counter(0)).unwrap();
         let proposal = Proposal {
-            timeout: PATIENCE,
+            timeout: TIMEOUT,
             .."+1".into()
         };
         assert_eq!(node.propose(proposal).wait().unwrap().output, start);
         node.stop().wait().unwrap();
     }
-    // The kernel lists a thread for a moment after its end.
-    for _ in (0..6000).take_while(|_| host() != before) {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    // The kernel still lists a thread for a moment after it has been joined.
+    poll_until(WAIT_LIMIT, || (host() == before).then_some(()));
     assert_eq!(host(), before);
 }

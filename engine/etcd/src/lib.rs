@@ -1,12 +1,21 @@
-//! The program `quorate-etcd` serves etcd's API from a state on `quorate-engine`. docs/etcd.md is
-//! its manual. This library is for its tests, and can change in any release.
+//! An etcd-compatible server, built as a replicated state machine on `quorate-engine`.
+//!
+//! - `api` defines etcd's messages and their gRPC and JSON encodings.
+//! - `state` is the state machine: multi-version keys, leases, users, members and watches.
+//! - `server` accepts client connections and implements the RPCs. It proposes writes to the Raft
+//!   log, and serves reads from the local state.
+//! - `start` interprets etcd's flags, prepares the data directory and runs a member.
+//! - `transfer` implements the subcommands that migrate data from and to etcd.
+//!
+//! See docs/etcd.md for the manual. This library exists for the `quorate-etcd` binary and its
+//! tests, and its API can change in any release.
 
 #![doc(hidden)]
 #![forbid(unsafe_code)]
-#![allow(clippy::disallowed_methods)] // no loop of the engine runs this code
+#![allow(clippy::disallowed_methods)] // this code never runs on the engine's event loops
 
 pub mod api;
-mod hits;
+mod limit_hits;
 mod server;
 pub mod start;
 pub mod state;

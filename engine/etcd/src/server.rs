@@ -1,14 +1,23 @@
-//! Serves clients. `listener` takes a connection, and `http1` or `http2` its requests. `routes`
-//! finds the function of each in `table`, and `admission` checks its caller. That function reads
-//! from a `source` and writes to a `sink`. All of them reach the quorum through `member`.
+//! The client-facing gRPC and HTTP server.
+//!
+//! ```text
+//! listener -> http1 / http2 -> routes -> admission -> RPC handler -> member -> engine
+//! ```
+//!
+//! `listener` accepts a connection, and `http1` or `http2` reads its requests. `routes` looks up
+//! each request's handler in `table`, and `admission` authenticates the caller. The handler reads
+//! messages from a `source`, writes responses to a `sink`, and reaches the quorum through `member`.
+//! Clients are untrusted, so `budget` limits the calls and memory that they can tie up.
 
 mod admission;
 mod auth;
 mod authority;
+pub mod background;
 mod backups;
 mod budget;
 mod call;
-pub mod chores;
+mod call_metrics;
+mod dry_run;
 mod effects;
 pub mod handshake;
 mod health;
@@ -27,9 +36,8 @@ mod outlet;
 mod pages;
 pub mod passwords;
 pub mod port;
-mod presence;
 mod probes;
-mod rehearsal;
+mod registration;
 mod renewals;
 mod round_trips;
 mod routes;
@@ -37,7 +45,6 @@ mod sink;
 mod socket;
 mod source;
 mod table;
-mod tally;
 pub mod tokens;
 mod voters;
 mod watch;

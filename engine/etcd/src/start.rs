@@ -1,4 +1,14 @@
-//! Starts a member from etcd's flags, and runs it until a signal.
+//! Starts a member from etcd's flags, and runs it until it is signalled or removed.
+//!
+//! 1. `flags` merges the arguments, environment variables and config file.
+//! 2. `conversion` prepares a data directory that etcd's tools have restored or wiped.
+//! 3. `cluster` combines the flags with those stored at the first start.
+//! 4. `ports` opens the client listeners, and `joining` asks the peers for this member's ID or
+//!    whether it was removed.
+//! 5. `node` starts the engine. Clients are served once the state has caught up.
+//!
+//! Steps 2 to 5 are repeated in the same process when the node must restart to advertise a new peer
+//! URL.
 
 pub mod cluster;
 mod config_file;
@@ -7,8 +17,8 @@ pub mod directory;
 pub mod flags;
 mod joining;
 mod member_folder;
-mod news;
 mod node;
+mod notices;
 mod peer_tls;
 mod ports;
 mod rules;
@@ -20,7 +30,7 @@ pub mod wal;
 mod yaml;
 
 use crate::api::messages::MemberInfo;
-use crate::server::chores;
+use crate::server::background;
 use crate::server::listener::Server;
 use crate::server::member::{Member, Place, member_id};
 use crate::state::machine::Machine;
@@ -38,7 +48,7 @@ use tokio::task::JoinSet;
 const CONNECTIONS_MAX: u64 = 16_384;
 
 pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
-    // A reader of the log that stalls must not stall the node.
+    // A blocked reader of stderr must not block the node.
     let (writer, _flushed_at_end) = tracing_appender::non_blocking::NonBlockingBuilder::default()
         .buffered_lines_limit(4096)
         .finish(io::stderr());
@@ -78,7 +88,7 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
 #[derive(PartialEq)]
 enum Next {
     End,
-    /// The member has got another peer URL.
+    /// Restart the node, because the member's peer URL has changed.
     StartAgain,
 }
 
@@ -126,7 +136,7 @@ async fn serve(
     }
     let rules = rules::of(flags)?;
     if cluster.first.is_removed && !is_forced {
-        news::tell_of_removal(dir);
+        notices::log_removal(dir);
         return Ok(Next::End);
     }
     let (ports, _socket_files) = ports::open(&settings).await?;
@@ -134,7 +144,7 @@ async fn serve(
     if is_forced {
         setup.config = setup.config.recover_alone();
     } else if let Some(address) = joining::find_remover(&setup.config, &cluster).await {
-        news::tell_of_remover(dir, &address);
+        notices::log_removal_by_peer(dir, &address);
         return Ok(Next::End);
     }
     if cluster.is_first_start && cluster.first.joins {
@@ -154,7 +164,7 @@ async fn serve(
             client_urls: settings.advertised,
             is_learner: false,
         },
-        founders: cluster.founders(),
+        initial_members: cluster.initial_members(),
         is_forced,
         follows_update: cluster.follows_update(),
     };
@@ -170,7 +180,7 @@ async fn serve(
         rules,
         place,
     ));
-    let _chores = chores::start(&member, settings.retention);
+    let _background_tasks = background::start(&member, settings.retention);
     let server = Server::new(Arc::clone(&member), connections_max as u32);
     let mut listeners: JoinSet<_> = ports
         .into_iter()
@@ -179,7 +189,7 @@ async fn serve(
     let mut condition = member.condition.subscribe();
     let next = tokio::select! {
         () = signalled => Ok(Next::End),
-        next = accompany(&member, flags, dir, (&config, &cluster)) => next,
+        next = supervise(&member, flags, dir, (&config, &cluster)) => next,
         _ = node.stopped() => Ok(Next::End),
         _ = condition.wait_for(|now| now.is_removed) => Ok(Next::End),
     };
@@ -191,7 +201,7 @@ async fn serve(
         tracing::warn!("{error}");
     }
     if let Err(error) = node.stop().await {
-        // The node may have stopped for that very reason.
+        // A cluster ID mismatch may be the reason why the node stopped.
         if !member.cluster.initialized() {
             joining::look_for_other_cluster(&config, &cluster).await;
         }
@@ -199,12 +209,13 @@ async fn serve(
     }
     if member.condition().is_removed {
         directory::update(dir, |first| first.is_removed = true)?;
-        news::tell_of_removal(dir);
+        notices::log_removal(dir);
     }
     Ok(next?)
 }
 
-/// Whether a start would find what this one has found. A running member can do without it.
+/// Checks that the node could restart, by validating the data directory and TLS files. A running
+/// member keeps working when these are broken.
 fn check_start(flags: &Flags, dir: &Path, cluster: &cluster::Cluster) -> Result<(), String> {
     if conversion::is_wiped(dir)? {
         return Err("its folder `member` is gone".to_owned());
@@ -216,9 +227,9 @@ fn check_start(flags: &Flags, dir: &Path, cluster: &cluster::Cluster) -> Result<
     Ok(())
 }
 
-/// Keeps the log and the data directory up to date with a running member. It ends when the node
-/// must start again.
-async fn accompany(
+/// Logs the member's readiness and keeps its metadata files current while it runs. Returns when the
+/// node must restart.
+async fn supervise(
     member: &Member,
     flags: &Flags,
     dir: &Path,
@@ -226,7 +237,7 @@ async fn accompany(
 ) -> Result<Next, String> {
     let looking = async {
         loop {
-            tokio::time::sleep(joining::LOOK_INTERVAL).await;
+            tokio::time::sleep(joining::PEER_CHECK_INTERVAL).await;
             joining::look_for_other_cluster(config, cluster).await;
         }
     };
@@ -240,13 +251,13 @@ async fn accompany(
     {
         tracing::warn!("{error}. The next start tries again");
     }
-    if flags.has_root_password() && !member.machine.is_guarded() {
+    if flags.has_root_password() && !member.machine.is_auth_enabled() {
         tracing::warn!(
             "ETCD_ROOT_PASSWORD is set, but authentication is off. Run `etcdctl auth enable`"
         );
     }
     let has_folder = member_folder::make_if_due(member, dir).await;
-    news::tell_of_readiness(member);
+    notices::notify_ready(member);
     let endless = async {
         tokio::join!(
             member_folder::make_later(member, dir, has_folder),

@@ -1,6 +1,6 @@
-//! Certificates and keys in the files that etcd takes.
+//! Loads and reloads TLS certificates and keys from the PEM files that etcd uses.
 
-use quorate_engine::CertificateRules;
+use quorate_engine::{CertificateRules, server_chain_verifier};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -10,19 +10,21 @@ use std::fs;
 use std::sync::Arc;
 use x509_parser::extensions::ExtendedKeyUsage;
 
-/// Paths, and the limits of a listener. An empty one is not given.
+/// TLS file paths and restrictions for a listener or client. An empty field means that the setting
+/// is absent.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Files {
     pub cert: String,
     pub key: String,
-    /// With it, the other side needs a certificate of this authority.
+    /// The path of the trusted CA file. If set, the remote side must present a certificate signed
+    /// by that CA.
     pub authority: String,
-    /// A certificate revocation list.
+    /// The path of the certificate revocation list.
     pub revoked: String,
     pub allowed_common_names: Vec<String>,
     pub allowed_host_names: Vec<String>,
     pub versions: Vec<&'static SupportedProtocolVersion>,
-    /// The cipher suites of TLS 1.2.
+    /// The allowed TLS 1.2 cipher suites, or empty to allow the defaults.
     pub suites: Vec<SupportedCipherSuite>,
 }
 
@@ -47,25 +49,38 @@ impl Files {
             .map_err(|_| format!("{} has no unencrypted private key in PEM", self.key))
     }
 
-    pub fn roots(&self) -> Result<RootCertStore, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &*self.authority {
+    /// Loads the certificates of the CA file, or those of the system if no file is set. As in Go,
+    /// malformed certificates are skipped.
+    pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+        let mut trusted = match &*self.authority {
             "" => rustls_native_certs::load_native_certs().certs,
             path => certificates(path)?,
-        });
+        };
+        trusted.retain(|der| RootCertStore::empty().add(der.clone()).is_ok());
+        if trusted.is_empty() && !self.authority.is_empty() {
+            return Err(format!("{} has no usable certificate", self.authority));
+        }
+        Ok(trusted)
+    }
+
+    pub fn roots(&self) -> Result<RootCertStore, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.trusted()?);
         Ok(roots)
     }
 
-    fn misfit(&self, error: rustls::Error) -> String {
+    fn key_error(&self, error: rustls::Error) -> String {
         format!("cannot use {} with {}: {error}", self.cert, self.key)
     }
 
-    /// The certificate of a server with its key, if clients could accept it.
+    /// Loads the server certificate and key. Fails if the certificate has expired or is not valid
+    /// for server authentication.
     pub fn identity(&self) -> Result<Arc<CertifiedKey>, String> {
         self.identity_for("serverAuth", |usage| usage.server_auth)
     }
 
-    /// The certificate of a client with its key, if servers could accept it.
+    /// Loads the client certificate and key. Fails if the certificate has expired or is not valid
+    /// for client authentication.
     pub fn client_identity(&self) -> Result<Arc<CertifiedKey>, String> {
         self.identity_for("clientAuth", |usage| usage.client_auth)
     }
@@ -90,10 +105,10 @@ impl Files {
         }
         CertifiedKey::from_der(chain, self.private_key()?, &default_provider())
             .map(Arc::new)
-            .map_err(|error| self.misfit(error))
+            .map_err(|error| self.key_error(error))
     }
 
-    /// The revocation list and the allowed names.
+    /// Loads the revocation list and combines it with the allowed certificate names.
     pub fn rules(&self) -> Result<CertificateRules, String> {
         let list = (!self.revoked.is_empty()).then(|| read(&self.revoked));
         CertificateRules::new(
@@ -108,21 +123,23 @@ impl Files {
     }
 
     pub fn for_client(&self) -> Result<ClientConfig, String> {
+        let verifier = server_chain_verifier(self.trusted()?).map_err(|error| error.to_string())?;
         let builder = ClientConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
-            .with_root_certificates(self.roots()?);
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         let mut config = match &*self.cert {
             "" => builder.with_no_client_auth(),
             path => builder
                 .with_client_auth_cert(certificates(path)?, self.private_key()?)
-                .map_err(|error| self.misfit(error))?,
+                .map_err(|error| self.key_error(error))?,
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(config)
     }
 
-    /// Fails if a file is missing or unusable.
+    /// Checks that the configured TLS files exist and are usable.
     pub fn check(&self) -> Result<(), String> {
         if !self.cert.is_empty() {
             self.identity()?;
@@ -133,7 +150,7 @@ impl Files {
         self.rules().map(drop)
     }
 
-    /// Calls `load` now, and on a thread whenever the files have changed.
+    /// Calls `load` immediately, and again from a background thread whenever the TLS files change.
     pub fn follow(
         self,
         mut load: impl FnMut(&Self) -> Result<(), String> + Send + 'static,

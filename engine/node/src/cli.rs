@@ -1,8 +1,11 @@
-//! The command line: flags to what the rest of the program understands, and errors to one line.
+//! The `quorate` command line: parses the arguments, runs a subcommand, and reports its result.
 //!
-//! Every command ends with exit code 0, or with another one ([`CliError::exit_code`]) and exactly
-//! one line on standard error that begins with `quorate: `. Results go to standard output, logging
-//! to standard error. No logic lives here.
+//! `args` declares all flags and help texts. Each subcommand has a module that calls the engine,
+//! the client library or the storage crate.
+//!
+//! Results go to standard output and logs to standard error. A failed command exits with a nonzero
+//! code (see [`CliError::exit_code`]) and prints exactly one line that starts with `quorate: ` to
+//! standard error.
 
 mod append;
 mod args;
@@ -39,7 +42,7 @@ use quorate_terminal::logging;
 use std::process::ExitCode;
 use tracing_subscriber::EnvFilter;
 
-/// Runs the command that the process's arguments name.
+/// Parses the process's arguments, runs the selected command, and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
@@ -67,11 +70,11 @@ pub fn main() -> ExitCode {
 fn end(outcome: Result<(), Failure>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        // Whoever read our output has enough (`quorate tail | head`): not a failure.
+        // The reader closed the pipe early, as in `quorate tail | head`, which is not a failure.
         Err(Failure::Known(error)) if error.is_broken_pipe() => ExitCode::SUCCESS,
         Err(failure) => {
-            let (code, message) = failure.ending();
-            complain(&message);
+            let (code, message) = failure.code_and_message();
+            print_error(&message);
             ExitCode::from(code)
         }
     }
@@ -119,11 +122,12 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
     Ok(done?)
 }
 
-/// Help and version as clap has them; a wrong command line in one line.
+/// Prints clap's help or version output, or a usage error condensed to one line. Returns the exit
+/// code.
 fn explain(error: &clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            // Nobody reads it: nothing to do about that.
+            // There is nowhere to report a failure to print.
             let _ = error.print();
             ExitCode::SUCCESS
         }
@@ -132,30 +136,31 @@ fn explain(error: &clap::Error) -> ExitCode {
             ExitCode::FAILURE
         }
         _ => {
-            complain(&one_line(&error.to_string()));
+            print_error(&one_line(&error.to_string()));
             ExitCode::FAILURE
         }
     }
 }
 
-/// The message of clap without its usage part, in one line.
+/// Condenses a clap error message to one line, dropping its usage section.
 fn one_line(message: &str) -> String {
     let words = message.strip_prefix("error: ").unwrap_or(message);
-    let told = words
+    let lines = words
         .lines()
         .map(str::trim)
         .take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more information"))
         .filter(|line| !line.is_empty());
-    let told: Vec<_> = told.collect();
-    format!("{} (see --help)", told.join(" ").replace(" tip: ", "; "))
+    let lines: Vec<_> = lines.collect();
+    format!("{} (see --help)", lines.join(" ").replace(" tip: ", "; "))
 }
 
-/// The line on standard error that each failure gets.
-fn complain(message: &str) {
+/// Prints `message` to standard error as a single line prefixed with `quorate: `.
+fn print_error(message: &str) {
     logging::say(&format!("quorate: {}\n", message.replace('\n', " ")));
 }
 
-/// `--log-level` wins over RUST_LOG; servers say what they do, other commands only what is wrong.
+/// Initializes logging. `--log-level` overrides `RUST_LOG`, and the default is `info` for nodes and
+/// `warn` for other commands.
 fn start_logging(cli: &Cli) {
     let default = if cli.command.runs_a_node() {
         "info"
@@ -164,7 +169,7 @@ fn start_logging(cli: &Cli) {
     };
     let filter = match cli.log_level {
         Some(level) => EnvFilter::new(level.as_str()),
-        // Set to nothing it would mean to log nothing, not even errors.
+        // Treat an empty `RUST_LOG` as unset, because it would otherwise suppress even errors.
         None if std::env::var_os(EnvFilter::DEFAULT_ENV).is_none_or(|value| value.is_empty()) => {
             EnvFilter::new(default)
         }

@@ -1,16 +1,16 @@
-//! The admin listener: a small HTTP listener with health, metrics and a page.
+//! The admin listener: a small read-only HTTP server for health checks, metrics and a status page.
 //!
-//! One thread of its own, on plain sockets, so that whatever a stranger does here meets neither the
-//! raft loop nor the disk. It reads the loops' counters and asks the raft loop for its state; it
-//! changes nothing.
+//! It runs on a dedicated thread with plain sockets, so that untrusted clients cannot hold up the
+//! raft loop or the disk. It reads the counters that the event loops publish, and requests the
+//! node's status from the raft loop through [`inquiry`].
 //!
 //! | path | response |
 //! |---|---|
-//! | `/` | a page that shows the quorum live |
-//! | `/livez` | 200 while the raft loop turns, else 503 |
-//! | `/readyz` | 200 while the node is of use, else 503; `?verbose` says why |
-//! | `/metrics` | Prometheus' text format |
-//! | `/api/status`, `/api/history` | what the page shows, as JSON |
+//! | `/` | a live status page for the quorum |
+//! | `/livez` | 200 unless the raft loop is stuck, otherwise 503 |
+//! | `/readyz` | 200 if the node is ready to serve, otherwise 503; `?verbose` lists all checks |
+//! | `/metrics` | metrics in the Prometheus text format |
+//! | `/api/status`, `/api/history` | the data behind the status page, as JSON |
 
 mod connections;
 mod exposition;
@@ -52,51 +52,51 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-/// How long a request waits for the raft loop. A turn takes well under a millisecond; more than
-/// this is worth telling, and other requests wait meanwhile.
-const RESPONSE_PATIENCE: Duration = Duration::from_millis(500);
+/// How long an HTTP request waits for the raft loop. An iteration takes well under a millisecond,
+/// so a longer delay is worth reporting, and it blocks other HTTP requests.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A state that is younger than this is shown again: however many ask, the raft loop is asked
-/// fifty times a second at most.
+/// How long the node's status is cached. This limits queries to the raft loop to 50 per second,
+/// regardless of the HTTP request rate.
 pub(crate) const FRESH_MS: u64 = 20;
 
-/// What does not change while a node runs.
+/// Static information about a running node.
 #[derive(Clone, Debug)]
 pub struct Facts {
-    /// `node.id`
+    /// The value of `node.id`.
     pub node_id: NodeId,
-    /// `cluster.id`
+    /// The value of `cluster.id`.
     pub cluster_id: String,
-    /// `directory.id`
+    /// The value of `directory.id`.
     pub directory_id: String,
-    /// When the process started, in ms since 1970.
+    /// The start time of the process, in ms since the Unix epoch.
     pub started_ms: i64,
     /// Name of the log's topic.
     pub topic: String,
-    /// Where the log's files are.
+    /// The directory that contains the log's files.
     pub log_dir: PathBuf,
-    /// Threads for clients.
+    /// The number of dedicated client threads, or 0 if the raft loop serves clients.
     pub client_loops: usize,
 }
 
-/// The file system of the log.
+/// Information about the file system that holds the log.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct FileSystemFacts {
-    /// Such as `ext4`.
+    /// The file system type, such as `ext4`.
     pub name: String,
-    /// The label of the guarantee that it lacks.
+    /// The metric label for a durability guarantee that the file system lacks, if any.
     pub risk: Option<&'static str>,
 }
 
-/// What several threads write.
+/// State that several threads update and the admin listener reads.
 #[derive(Clone, Default)]
 pub struct Shared {
-    /// The background threads' queues.
+    /// The queue depths of the background threads.
     pub background: Arc<BackgroundCounts>,
-    /// Problems of the quorum.
+    /// The problems that the node has detected in its quorum.
     pub problems: Problems,
-    /// The security of the node.
+    /// The node's TLS, authentication and access control state.
     pub guard: Option<Arc<Guard>>,
 }
 
@@ -109,22 +109,22 @@ impl fmt::Debug for Shared {
     }
 }
 
-/// Everything the admin listener shows.
+/// The data sources of the admin listener.
 pub struct Admin {
-    /// What does not change.
+    /// Static information about the node.
     pub facts: Facts,
-    /// What the loops count.
+    /// The metrics that the event loops publish.
     pub metrics: Arc<Metrics>,
-    /// What several threads count.
+    /// State that is updated by several threads.
     pub shared: Shared,
-    /// Asks the raft loop.
+    /// The handle for requesting the node's status from the raft loop.
     pub inquirer: Inquirer,
-    /// The clock that the loops go by.
+    /// The clock that the event loops also use.
     pub clock: Clock,
 }
 
-/// What the listener makes of the bytes that a connection has sent so far: `None` while it waits
-/// for more, else whether they are a request that it responds. For fuzzing.
+/// Exposes the HTTP parser for fuzzing. Returns `None` if `bytes` is incomplete, and otherwise
+/// whether it is an acceptable request.
 #[doc(hidden)]
 #[must_use]
 pub fn is_request(bytes: &[u8]) -> Option<bool> {
@@ -141,20 +141,22 @@ pub fn is_request(bytes: &[u8]) -> Option<bool> {
     }
 }
 
-/// Binds the first address of `endpoint`; a busy port is the caller's to tell.
+/// Returns a listener bound to the first address of `endpoint`.
 ///
 /// # Errors
-/// The name cannot be resolved or the address cannot be bound.
+/// Fails if the name cannot be resolved or an address cannot be bound. The caller is responsible
+/// for reporting a port that is in use.
 pub fn bind(endpoint: &Endpoint) -> io::Result<TcpListener> {
     Ok(quorate_ring::bind_all(&endpoint.host, endpoint.port)?.swap_remove(0))
 }
 
-/// The pages of one node. The listener's thread and an embedding program share them.
+/// The admin endpoints of one node, shared by the listener thread and an embedding application.
 #[doc(hidden)]
 pub struct Pages(Mutex<Listener>);
 
 impl Pages {
-    /// `traffic` has the counts of the links to peers, and `syncs` the times of the log's groups.
+    /// Creates the admin endpoints. `traffic` holds the counters of peer connections, and `syncs`
+    /// the combined write and flush latency of write groups.
     #[must_use]
     pub fn new(
         admin: Admin,
@@ -175,16 +177,17 @@ impl Pages {
         })))
     }
 
-    /// The text of `/metrics`. It waits for the raft loop, and for the disk.
+    /// Returns the body of `/metrics`. May block briefly on the raft loop and on the disk.
     #[must_use]
     pub fn metrics(&self) -> String {
         self.lock().metrics()
     }
 
-    /// The work of the listener's thread, which ends once `is_over`.
+    /// Returns the main function of the listener thread, which serves `sockets` until `is_over`
+    /// returns true.
     ///
     /// # Errors
-    /// If the sockets cannot be polled.
+    /// Fails if the sockets cannot be made non-blocking.
     pub fn serve(
         self: Arc<Self>,
         sockets: Vec<TcpListener>,
@@ -199,9 +202,9 @@ impl Pages {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[allow(clippy::disallowed_methods)] // this loop is where its time comes in
+    #[allow(clippy::disallowed_methods)] // this loop owns its clock
     fn run(&self, mut connections: Connections, is_over: fn() -> bool) {
-        // Scrapes can wait; commits cannot.
+        // Commits take priority over scrapes.
         quorate_ring::give_way_to_loops();
         let mut next_sample = Instant::now();
         while !is_over() {
@@ -212,7 +215,7 @@ impl Pages {
                 next_sample = begun + history::INTERVAL;
             }
             let respond = |request: &Request| self.lock().respond(request);
-            if let Err(error) = connections.turn(next_sample, Instant::now, respond) {
+            if let Err(error) = connections.run_iteration(next_sample, Instant::now, respond) {
                 tracing::error!(
                     %error,
                     "the admin listener stops, because its sockets cannot be polled. Restart the \
@@ -224,22 +227,23 @@ impl Pages {
     }
 }
 
-/// Makes the responses.
+/// The request handler and its cached state.
 struct Listener {
     admin: Admin,
     traffic: Arc<Traffic>,
     syncs: Arc<crate::metrics::Histogram>,
     file_system: FileSystemFacts,
     log_queue: fn() -> LogQueue,
-    /// Its thread starts when it is needed.
+    /// The counter of log files, whose thread is started on first use.
     files: Option<FileCounter>,
     history: History,
-    /// When the state was asked for last, and what came of it.
+    /// The time of the last status query, and its error if it failed.
     asked: Option<(quorate_raft::Instant, Option<Silence>)>,
 }
 
 impl Listener {
-    /// Without a thread, the metrics of the files are left out until the next try.
+    /// Starts the file counter's thread if necessary. On failure, the file metrics are omitted
+    /// until the next attempt.
     fn start_file_counter(&mut self) {
         if self.files.is_none() {
             self.files = FileCounter::start(self.admin.facts.log_dir.clone()).ok();
@@ -259,12 +263,12 @@ impl Listener {
             "/livez" => {
                 let now = self.ask();
                 let check = health::liveness(now.instant, self.silence());
-                verdict(&[check], &[], request.has("verbose"))
+                health_response(&[check], &[], request.has("verbose"))
             }
             "/readyz" => {
                 let now = self.ask();
                 let problems = self.admin.shared.problems.current(now.instant);
-                verdict(&self.readiness(now), &problems, request.has("verbose"))
+                health_response(&self.readiness(now), &problems, request.has("verbose"))
             }
             "/metrics" => Response::new(200, METRICS, self.metrics()),
             "/api/status" => self.status(),
@@ -280,7 +284,8 @@ impl Listener {
         }
     }
 
-    /// Asks the raft loop, unless that was done a moment ago.
+    /// Refreshes the node's status from the raft loop unless the cached one is fresh. Returns the
+    /// current time.
     fn ask(&mut self) -> Now {
         if let Some(id) = self.admin.inquirer.cluster_id.get() {
             self.admin.facts.cluster_id.clone_from(id);
@@ -291,10 +296,10 @@ impl Listener {
             .asked
             .is_some_and(|(at, silence)| silence.is_none() && is_fresh(at))
         {
-            let asked = self.admin.inquirer.ask(now.instant, RESPONSE_PATIENCE);
+            let asked = self.admin.inquirer.ask(now.instant, RESPONSE_TIMEOUT);
             self.asked = Some((now.instant, asked.err()));
         }
-        // The response took its time.
+        // Read the clock again, because the query may have blocked.
         self.admin.clock.read()
     }
 
@@ -311,6 +316,8 @@ impl Listener {
 
     fn readiness(&self, now: Now) -> Vec<Check> {
         let mut checks = health::readiness(now.instant, self.known());
+        let is_storing_id = self.admin.inquirer.is_storing_history_id();
+        checks.extend(is_storing_id.then(health::unstored_history_id));
         checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));
         checks.extend(self.admin.inquirer.machine().map(machine::check));
         checks.extend(health::security(self.admin.shared.guard.as_deref()));
@@ -330,6 +337,7 @@ impl Listener {
             log_queue: (self.log_queue)(),
             status: self.known(),
             last: self.admin.inquirer.last(),
+            readiness: self.readiness(now),
             groups: self.admin.inquirer.groups(),
             keys: self.admin.inquirer.keys(),
             machine: self.admin.inquirer.machine(),
@@ -373,12 +381,12 @@ impl Listener {
     }
 }
 
-/// The page: one file, which asks for nothing but what this listener has.
+/// The status page, a self-contained HTML file that only contacts this listener.
 const PAGE: &str = include_str!("admin/page.html");
 
-/// 200 if all is well, else 503, in words if asked for or bad. Problems of the quorum make no node
-/// useless.
-fn verdict(checks: &[Check], problems: &[Problem], verbose: bool) -> Response {
+/// Builds a health response: 200 if all checks pass, otherwise 503. Details are included on failure
+/// or if `verbose` is set. `problems` never affect the status code.
+fn health_response(checks: &[Check], problems: &[Problem], verbose: bool) -> Response {
     let ok = checks.iter().all(|check| check.ok);
     let shown = checks.iter().filter(|check| verbose || !check.ok);
     let mut text: String = shown.map(Check::line).collect();

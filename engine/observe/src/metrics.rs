@@ -1,7 +1,8 @@
-//! What a node counts about itself, in memory that its loops write and the admin listener reads.
+//! A node's metrics, which the event loops write and the admin listener reads.
 //!
-//! Each part has one writer, a loop, and stands in cache lines of its own. Nothing here is locked,
-//! allocated while running, or sent anywhere: see `admin` for who reads it.
+//! Each set of metrics belongs to one event loop, its only writer, and is aligned to avoid false
+//! sharing with other loops. [`BackgroundCounts`] is the exception, with several writers. Updating
+//! a metric takes no lock, allocates nothing and sends no message.
 
 mod cell;
 mod histogram;
@@ -25,13 +26,14 @@ use quorate_raft::Instant;
 use quorate_ring::Counters;
 use quorate_storage::WriterStats;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 
-/// The queue of log lines of the process.
+/// Statistics of the process's logging queue.
 #[derive(Clone, Copy, Debug, Default)]
 #[doc(hidden)]
 pub struct LogQueue {
-    /// Lines that wait for the reader of the log.
+    /// The number of lines waiting to be written to standard error.
     pub waiting: i64,
     /// Lines that were dropped so far.
     pub dropped: u64,
@@ -40,22 +42,23 @@ pub struct LogQueue {
 /// All metrics of a node.
 #[derive(Debug)]
 pub struct Metrics {
-    /// The raft loop's.
+    /// The metrics of the raft loop.
     pub raft: Arc<RaftMetrics>,
-    /// Where commits spend their time; the raft loop's as well.
+    /// The latency of each commit stage on the leader, written by the raft loop.
     pub commits: Arc<CommitStages>,
-    /// The same for replication: at the followers and on the way; the raft loop's too.
+    /// The latency of each replication stage, written by the raft loop.
     pub replication: Arc<ReplicationStages>,
-    /// The log writer's, on whatever loop it runs.
+    /// The metrics of the log writer, written by the loop that runs it.
     pub log: Arc<LogMetrics>,
-    /// Connections of the controller listeners.
+    /// The connection metrics of the controller listeners.
     pub controllers: Arc<SetMetrics>,
-    /// Client connections: one set if the raft loop serves them, else one for each client loop.
+    /// The client connection metrics: one entry per client loop, or a single entry if the raft loop
+    /// serves clients.
     pub clients: Vec<Arc<SetMetrics>>,
 }
 
 impl Metrics {
-    /// Nothing has happened yet, for a node with so many client loops.
+    /// Creates empty metrics for a node with `client_loops` client loops.
     #[must_use]
     pub fn new(client_loops: usize) -> Self {
         let raft = Arc::<RaftMetrics>::default();
@@ -72,45 +75,46 @@ impl Metrics {
     }
 }
 
-/// What the raft loop counts. It alone writes.
+/// The metrics of the raft loop, which is their only writer.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct RaftMetrics {
-    /// Turns of the loop.
+    /// The number of loop iterations.
     pub turns: Counter,
     /// Time spent in the kernel, waiting or submitting, in ns.
     pub idle: Window,
-    /// When it went there, in ns of the node's clock; 0 while it works.
+    /// The time at which the loop entered the kernel, in ns on the node's clock, or 0 while it is
+    /// working.
     pub idle_since: Counter,
-    /// The ring's system calls.
+    /// The counters of the loop's I/O ring.
     pub ring: RingMetrics,
-    /// Records appended as leader.
+    /// Records appended as leader, over a sliding window.
     pub appended: Window,
     /// Batches appended as leader.
     pub append_batches: Counter,
-    /// Bytes of them.
+    /// Bytes appended as leader.
     pub append_bytes: Counter,
     /// Records appended as leader, since the start.
     pub append_records: Counter,
-    /// Records fetched from a leader.
+    /// Records fetched from a leader, over a sliding window.
     pub fetched: Window,
-    /// The same since the start.
+    /// Records fetched from a leader since startup.
     pub fetch_records: Counter,
-    /// From standing for election to a known leader, in ns.
+    /// The time from starting an election until a leader is known, in ns.
     pub elections: Window,
-    /// State changes by the new state, in the order of [`ROLES`], and reason.
+    /// Raft state transitions, counted by reason. Indexed by the new state's position in [`ROLES`].
     pub transitions: [NamedCounters; ROLES.len()],
-    /// Messages that conflict with what this node knows to be true.
+    /// Received messages that conflict with this node's state.
     pub conflicts: Counter,
     /// Reads of the log that found damage.
     pub read_faults: Counter,
-    /// Times the log was cut.
+    /// The number of log truncations.
     pub truncations: Counter,
-    /// Refused requests of peers and clients.
+    /// Error responses to peers and clients, by error code.
     pub refusals: Refusals,
-    /// First offset not known to be committed; -1 if unknown. Exclusive.
+    /// The high watermark (exclusive), or -1 if unknown.
     pub high_watermark: Gauge,
-    /// End of the log. Exclusive.
+    /// The log end offset (exclusive).
     pub log_end: Gauge,
     /// Bytes appended and not flushed.
     pub unflushed_bytes: Gauge,
@@ -118,29 +122,29 @@ pub struct RaftMetrics {
     pub waiting_appends: Gauge,
     /// Consumers' Fetches that wait for records.
     pub waiting_fetches: Gauge,
-    /// Commands that wait for the log writer, where it has a loop of its own.
+    /// Commands queued for the log writer, if it runs on a separate loop.
     pub log_commands: Gauge,
-    /// Batches of requests that client loops have waiting here.
+    /// Batches of requests that client loops have queued for the raft loop.
     pub client_requests: Gauge,
 }
 
-/// A ring's counters.
+/// The counters of an I/O ring.
 #[derive(Debug, Default)]
 pub struct RingMetrics {
-    /// System calls.
+    /// System calls made to submit or wait for I/O.
     pub enters: Counter,
-    /// Operations given to the kernel.
+    /// Operations submitted to the kernel.
     pub submissions: Counter,
-    /// Operations that ended.
+    /// Operations completed.
     pub completions: Counter,
-    /// Waits ended by another thread.
+    /// Waits interrupted by a wake-up from another thread.
     pub wakes: Counter,
-    /// Turns that found the completion queue too small.
+    /// Iterations in which the completion queue overflowed.
     pub overflows: Counter,
 }
 
 impl RingMetrics {
-    /// Takes the ring's own counts over.
+    /// Copies the ring's counters into these metrics.
     pub fn publish(&self, counters: Counters) {
         self.enters.set(counters.enters);
         self.submissions.set(counters.submissions);
@@ -150,26 +154,27 @@ impl RingMetrics {
     }
 }
 
-/// What the log writer counts. Its loop alone writes.
+/// The metrics of the log writer. Only the loop that runs it updates them.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct LogMetrics {
-    /// From handing a group's writes over to their end, in ns.
+    /// The time from submitting a write group's writes to their completion, in ns.
     pub write: Histogram,
-    /// From handing its flush over to its end, in ns.
+    /// The time from submitting a write group's flush to its completion, in ns.
     pub flush: Histogram,
-    /// Bytes of batches in a group.
+    /// The total size of the batches in each write group.
     pub group_bytes: Histogram,
-    /// Batches in a group.
+    /// The number of batches in each write group.
     pub group_batches: Histogram,
-    /// Groups flushed.
+    /// The number of flushed write groups.
     pub groups: Counter,
     /// Segments sealed because they were full.
     pub rolls: Counter,
 }
 
 impl LogMetrics {
-    /// A group was flushed; `before` and `after` are the writer's counts around it.
+    /// Records a flushed write group. `before` and `after` are the writer's statistics without and
+    /// with that group.
     pub fn on_group(&self, times: GroupTimes, before: &WriterStats, after: &WriterStats) {
         let flush_ns = times.flushed.0.saturating_sub(times.written.0);
         let write_ns = match times.is_flush_all() {
@@ -185,39 +190,39 @@ impl LogMetrics {
     }
 }
 
-/// What a set of connections counts. Its loop alone writes.
+/// The metrics of a connection set. Only the loop that owns the set updates them.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct SetMetrics {
     /// Connections open now.
     pub open: Gauge,
-    /// Bytes of requests that arrive or get no response yet.
+    /// Bytes of requests that are still being received or await a response.
     pub in_flight_bytes: Gauge,
-    /// Bytes of responses that their clients have not taken. All sets of a kind say the same
-    /// number: they share a budget.
+    /// Bytes of responses that clients have not read yet. All connection sets of a listener kind
+    /// share one budget, so they report the same value.
     pub answer_bytes: Gauge,
     /// Connections accepted.
     pub accepted: Counter,
-    /// Connections refused because of the limit.
+    /// Connections refused because the connection limit was reached.
     pub refused: Counter,
-    /// Connections closed for what they sent.
+    /// Connections closed because they sent an invalid request.
     pub broken: Counter,
     /// Connections closed for being idle.
     pub idle_closed: Counter,
     /// Connections closed because a request took too long to arrive.
     pub late_closed: Counter,
-    /// Connections closed because memory was short and they kept some without using it.
+    /// Stalled connections that were closed to free their buffers under memory pressure.
     pub shed: Counter,
 }
 
 impl SetMetrics {
-    /// Takes over how a set of connections stands.
+    /// Updates all metrics from the current state of a connection set.
     pub fn publish_set(&self, set: &ConnectionSet) {
         self.publish(set.open(), set.request_bytes(), set.stats());
         self.answer_bytes.set_size(set.answer_bytes());
     }
 
-    /// Takes the set's own counts over.
+    /// Updates all metrics except `answer_bytes` from the given values.
     pub fn publish(&self, open: usize, in_flight_bytes: usize, stats: SetStats) {
         self.open.set_size(open);
         self.in_flight_bytes.set_size(in_flight_bytes);
@@ -230,24 +235,48 @@ impl SetMetrics {
     }
 }
 
-/// Tasks that wait or are being carried out, by thread; for metrics.
+/// The number of queued or running background jobs of each kind, and the free disk space.
 #[derive(Debug, Default)]
 pub struct BackgroundCounts {
-    /// State files, segment rolls and cuts, preparation.
+    /// Pending file jobs: state file writes, segment rolls, truncations and preallocation.
     pub files: AtomicI64,
-    /// Reads.
+    /// Pending disk reads.
     pub reads: AtomicI64,
-    /// Work on snapshots.
+    /// Pending snapshot jobs.
     pub snapshots: AtomicI64,
-    /// Checks of compressed batches.
+    /// Pending validations of compressed batches.
     pub checks: AtomicI64,
-    /// Name look-ups.
+    /// Pending host name lookups.
     pub names: AtomicI64,
-    /// Bytes that are free on the disk of the log; 0 if that is not known.
+    /// Bytes that are free on the disk of the log; 0 if that is not known, and 1 if none are.
     pub disk_free: AtomicU64,
 }
 
-/// The states of a replica as Kafka's metric current-state names them.
+impl BackgroundCounts {
+    /// Stands for a full disk. No file system reports this value, because free space is counted in
+    /// blocks.
+    const FULL_DISK: u64 = 1;
+
+    /// Records the measured number of free bytes on the disk of the log.
+    #[doc(hidden)]
+    pub fn set_free_bytes(&self, bytes: u64) {
+        let stored = bytes.max(Self::FULL_DISK);
+        self.disk_free.store(stored, Relaxed);
+    }
+
+    /// Returns the number of free bytes on the disk of the log, if it has been measured.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn free_bytes(&self) -> Option<u64> {
+        match self.disk_free.load(Relaxed) {
+            0 => None,
+            Self::FULL_DISK => Some(0),
+            bytes => Some(bytes),
+        }
+    }
+}
+
+/// The names of the replica states, as in Kafka's `current-state` metric.
 pub const ROLES: [&str; 6] = [
     "unattached",
     "prospective",
@@ -258,12 +287,12 @@ pub const ROLES: [&str; 6] = [
 ];
 
 impl RaftMetrics {
-    /// The share of time that the loop did not work, of the last half minute; 1 before it turned.
+    /// Returns the fraction of the last 30 to 60 s that the raft loop spent idle.
     #[must_use]
-    #[allow(clippy::cast_precision_loss)] // for people
+    #[allow(clippy::cast_precision_loss)] // only used for display
     pub fn idle_ratio(&self, now: Instant) -> f64 {
         let idle = self.idle.read(now);
-        // The window begins when its first sample does, which may be less than its length ago.
+        // The node may have been running for less than the window's span.
         let running = now.0.min(idle.span_ns).max(1);
         let since = self.idle_since.get();
         let asleep = if since == 0 {
@@ -272,5 +301,20 @@ impl RaftMetrics {
             now.0.saturating_sub(since)
         };
         ((idle.sum + asleep) as f64 / running as f64).min(1.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_not_mistaken_for_an_unmeasured_one() {
+        let counts = BackgroundCounts::default();
+        assert_eq!(counts.free_bytes(), None);
+        for bytes in [4096, 0] {
+            counts.set_free_bytes(bytes);
+            assert_eq!(counts.free_bytes(), Some(bytes));
+        }
     }
 }

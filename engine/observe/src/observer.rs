@@ -1,7 +1,12 @@
-//! What the raft loop notices about itself: counts, the stages of commits, its state when asked.
+//! The instrumentation of the raft loop.
 //!
-//! Owned by the loop and called from it; decides nothing. The cost is per turn, apart from a few
-//! additions per batch.
+//! The loop owns an [`Observer`] and notifies it of requests, appends, flushes, commits and role
+//! changes. The observer updates the metrics, logs rate-limited warnings, reports problems, and
+//! answers the admin listener's status requests. It never influences the protocol, and is unrelated
+//! to the non-voting replicas that KRaft calls observers.
+//!
+//! Appends are accumulated and published once per iteration, so each batch costs only a few
+//! additions.
 
 mod disk_problems;
 mod uncounted;
@@ -22,21 +27,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use uncounted::Uncounted;
 
-/// Conflicting messages told in ten seconds at most: a stranger on a controller listener can send
-/// any number of them.
+/// The rate limit for logging conflicting messages, which an untrusted peer on a controller
+/// listener can send without limit.
 const CONFLICT_LINES: Throttle = Throttle::new(10, 10_000);
 
-/// Faults of the log told in ten seconds at most: whoever wants the records asks again and again.
+/// The rate limit for logging read errors, because readers keep retrying damaged records.
 const READ_FAULT_LINES: Throttle = Throttle::new(10, 10_000);
 
-/// Collects what the raft loop reports.
+/// Turns the raft loop's events into metrics, warnings and status reports.
 pub struct Observer {
     metrics: Arc<Metrics>,
     trace: CommitTrace,
     replication: ReplicationTrace,
     respondent: Respondent,
-    turn: TurnAppends,
-    /// When this replica stood for election, until a leader is known.
+    appends: IterationAppends,
+    /// The time at which this replica started its current election. Cleared once a leader is known.
     election_since: Option<Instant>,
     changed: Change,
     vitals: Vitals,
@@ -46,27 +51,27 @@ pub struct Observer {
     disks: DiskProblems,
     uncounted: Uncounted,
     disk_free: Option<u64>,
-    /// The admin listener may read gauges until then, without asking again.
+    /// The time until which the admin listener may read gauges without a new status request.
     read_until: Instant,
     gauges_at: Instant,
     leader_view: Option<LeaderView>,
 }
 
-/// What was appended in this turn.
+/// The totals of the appends in the current loop iteration.
 #[derive(Default)]
-struct TurnAppends {
+struct IterationAppends {
     batches: u64,
     bytes: u64,
     records: u64,
     fetched: u64,
     end: Offset,
-    /// When the oldest of the requests came in.
+    /// The arrival time of the oldest Produce request in this iteration.
     received: Option<Instant>,
 }
 
 impl Observer {
-    /// Writes to `metrics`, responds through `respondent`. `commit_slow_ms` as in the
-    /// configuration.
+    /// Creates an observer that writes to `metrics` and answers status requests through
+    /// `respondent`. Commits slower than `commit_slow_ms` are logged, unless it is 0.
     #[must_use]
     #[doc(hidden)]
     pub fn start(
@@ -81,7 +86,7 @@ impl Observer {
             replication: ReplicationTrace::new(Arc::clone(&metrics.replication)),
             metrics,
             respondent,
-            turn: TurnAppends::default(),
+            appends: IterationAppends::default(),
             election_since: None,
             changed: Change {
                 wall_ms: 0,
@@ -100,31 +105,33 @@ impl Observer {
         }
     }
 
-    /// A client's request is about to be served.
+    /// Records the queueing time of a Produce request that is about to be served. Ignores other
+    /// requests.
     pub fn on_request(&mut self, now: Instant, origin: Origin, request: &ApiRequest) {
         if let ApiRequest::Produce(_) = request {
             let waited = now.0.saturating_sub(origin.received.0);
             self.metrics.commits.queue.record(waited);
-            let oldest = self.turn.received.get_or_insert(origin.received);
+            let oldest = self.appends.received.get_or_insert(origin.received);
             *oldest = (*oldest).min(origin.received);
         }
     }
 
-    /// A batch goes to the log writer.
+    /// Counts a batch that is being passed to the log writer.
     pub fn on_append(&mut self, role: Role, batch: &StampedBatch) {
         let records = batch.end_offset.0 - batch.base_offset.0;
         let records = records.unsigned_abs();
         if role == Role::Leader {
-            self.turn.batches += 1;
-            self.turn.bytes += batch.bytes.len() as u64;
-            self.turn.records += records;
+            self.appends.batches += 1;
+            self.appends.bytes += batch.bytes.len() as u64;
+            self.appends.records += records;
         } else {
-            self.turn.fetched += records;
+            self.appends.fetched += records;
         }
-        self.turn.end = batch.end_offset;
+        self.appends.end = batch.end_offset;
     }
 
-    /// The log writer has done something. To be told before the replica is.
+    /// Records the timing of a completed flush. Must be called before the replica receives the
+    /// event.
     pub fn on_log(&mut self, done: &LogDone) {
         if let (LogEvent::Flushed(flushed), Some(times)) = (&done.event, done.times) {
             self.trace.on_flushed(flushed.end_offset, times);
@@ -132,19 +139,19 @@ impl Observer {
         }
     }
 
-    /// The log is cut.
+    /// Counts a log truncation and discards the latency traces in progress.
     pub fn on_truncate(&mut self) {
         self.metrics.raft.truncations.add(1);
         self.trace.clear();
         self.replication.clear();
     }
 
-    /// The high watermark rose.
+    /// Records the commit latencies after the high watermark has advanced.
     pub fn on_committed(&mut self, now: Instant, high_watermark: Offset) {
         self.trace.on_committed(now, high_watermark);
     }
 
-    /// The replica changed its state.
+    /// Records a Raft state transition, and the election latency once a leader is known.
     pub fn on_became(
         &mut self,
         now: Now,
@@ -175,7 +182,7 @@ impl Observer {
         }
     }
 
-    /// A message conflicts with the state of this node.
+    /// Counts and logs a message that conflicts with this node's state.
     pub fn on_conflict(&mut self, now: Instant, what: &'static str, from: Option<NodeId>) {
         self.metrics.raft.conflicts.add(1);
         if let Some(suppressed) = self.conflict_lines.admit(now) {
@@ -185,7 +192,7 @@ impl Observer {
         }
     }
 
-    /// The log could not be read where it should be sound.
+    /// Counts and logs a read that found the log damaged.
     pub fn on_read_fault(&mut self, now: Instant, error: &ReadError) {
         self.metrics.raft.read_faults.add(1);
         if let Some(suppressed) = self.read_fault_lines.admit(now) {
@@ -199,17 +206,18 @@ impl Observer {
         }
     }
 
-    /// A request got this error, or none.
+    /// Counts the error code of a response, unless it is `NONE`.
     pub fn on_refusal(&self, error: ErrorCode) {
         self.metrics.raft.refusals.count(error);
     }
 
-    /// A request gets a response.
+    /// Counts the first error in an outgoing response, if there is one.
     pub fn on_answer(&self, response: &ApiResponse) {
         self.metrics.raft.refusals.count(refusal_of(response));
     }
 
-    /// All responses of the turn that began at `now` are with their connections, at `worked`.
+    /// Finishes a full iteration by publishing its metrics and checking for problems. The iteration
+    /// started at `now` and had handed off all its responses at `worked`.
     pub fn on_worked(&mut self, now: Instant, worked: Instant, replica: &Replica) {
         self.on_short_turn(now, worked, replica);
         self.watch_log_size(replica.log_size());
@@ -217,7 +225,8 @@ impl Observer {
         self.uncounted.watch(worked, replica.raft());
     }
 
-    /// The same for a turn in which only records have moved.
+    /// Publishes the metrics of an iteration that only moved records. Unlike [`Self::on_worked`],
+    /// does not check for problems.
     #[doc(hidden)]
     #[inline(always)]
     pub fn on_short_turn(&mut self, now: Instant, worked: Instant, replica: &Replica) {
@@ -242,12 +251,12 @@ impl Observer {
         raft.idle_since.set(worked.0.max(1));
     }
 
-    /// So many bytes are free on the disk of the log, if that is known.
+    /// Sets the free space on the log's disk, or `None` if it is unknown.
     pub fn know_disk_free(&mut self, bytes: Option<u64>) {
         self.disk_free = bytes;
     }
 
-    /// Says once that the log comes near its quota, and once that it is there.
+    /// Logs one warning when the log nears its quota, and another when it reaches it.
     fn watch_log_size(&mut self, size: LogSize) {
         let level = size.level();
         if level > self.quota_level {
@@ -268,28 +277,28 @@ impl Observer {
     }
 
     fn count_appends(&mut self, now: Instant) {
-        let turn = std::mem::take(&mut self.turn);
+        let appends = std::mem::take(&mut self.appends);
         let raft = &self.metrics.raft;
-        if turn.batches > 0 {
-            let received = turn.received.unwrap_or(now);
+        if appends.batches > 0 {
+            let received = appends.received.unwrap_or(now);
             self.trace
-                .on_appended(now, turn.end, turn.batches, received);
-            raft.appended.record(now, turn.records, 1);
-            raft.append_batches.add(turn.batches);
-            raft.append_bytes.add(turn.bytes);
-            raft.append_records.add(turn.records);
+                .on_appended(now, appends.end, appends.batches, received);
+            raft.appended.record(now, appends.records, 1);
+            raft.append_batches.add(appends.batches);
+            raft.append_bytes.add(appends.bytes);
+            raft.append_records.add(appends.records);
         }
-        if turn.fetched > 0 {
-            self.replication.on_appended(now, turn.end);
-            raft.fetched.record(now, turn.fetched, 1);
-            raft.fetch_records.add(turn.fetched);
+        if appends.fetched > 0 {
+            self.replication.on_appended(now, appends.end);
+            raft.fetched.record(now, appends.fetched, 1);
+            raft.fetch_records.add(appends.fetched);
         }
     }
 
-    /// The node has taken the cluster id of its quorum.
+    /// Publishes the cluster id that the node has adopted from its quorum.
     #[doc(hidden)]
     pub fn on_cluster_id(&self, id: &str) {
-        self.respondent.tell_cluster_id(id);
+        self.respondent.set_cluster_id(id);
     }
 
     #[cfg(feature = "released")]
@@ -298,20 +307,21 @@ impl Observer {
         self.disks = DiskProblems::new(problems);
     }
 
-    /// The loop is back from the kernel.
+    /// Records the idle time from `worked` to `now`, when the loop returns from the kernel.
     pub fn on_returned(&self, worked: Instant, now: Instant) {
         let raft = &self.metrics.raft;
         raft.idle_since.set(0);
         raft.idle.record(now, now.0.saturating_sub(worked.0), 1);
     }
 
-    /// The counters, for what the loop publishes of its parts.
+    /// Returns the metrics, so that the loop can publish the values of its other components.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
     }
 
-    /// Whether this turn must write its gauges: always for a reader, and otherwise now and then.
+    /// Returns whether this iteration should update the gauges. That is always the case shortly
+    /// after a status request, and otherwise every 20 ms.
     pub fn wants_gauges(&mut self, now: Instant) -> bool {
         if self.respondent.is_asked() {
             self.read_until = now.plus_ms(2 * FRESH_MS);
@@ -323,14 +333,15 @@ impl Observer {
         is_due
     }
 
-    /// Whether the page wants to know what the leader says of the quorum.
+    /// Returns whether the status page has requested the leader's view of the quorum since the last
+    /// call.
     #[doc(hidden)]
     #[must_use]
     pub fn wants_leader_view(&self) -> bool {
         self.respondent.wants_leader_view()
     }
 
-    /// The leader has responded to that.
+    /// Stores the leader's DescribeQuorum response for the status page.
     #[doc(hidden)]
     pub fn on_leader_view(&mut self, now: Instant, response: Option<ApiResponse>) {
         if let Some(ApiResponse::DescribeQuorum(response)) = response
@@ -340,7 +351,7 @@ impl Observer {
         }
     }
 
-    /// Describes the node if the admin listener has asked.
+    /// Sends the node's status to the admin listener if a request is pending.
     pub fn maybe_answer(&mut self, now: Now, replica: &Replica, is_stopping: bool) {
         if !self.respondent.is_asked() {
             return;
@@ -388,6 +399,7 @@ impl Observer {
             Details {
                 keys: replica.key_report(),
                 machine: replica.machine_report(),
+                is_storing_history_id: raft.is_storing_history_id(),
                 uncounted_voters: raft.uncounted_voters(now.instant).count(),
                 failures,
                 groups,
@@ -397,7 +409,7 @@ impl Observer {
     }
 }
 
-/// The place of a state in `metrics::ROLES`.
+/// Returns the index of `role` in `metrics::ROLES`.
 fn index_of(role: Role) -> usize {
     match role {
         Role::Unattached => 0,

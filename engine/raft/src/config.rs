@@ -1,72 +1,74 @@
-//! What the core is told at its start, and the small values that its calls give back.
+//! The configuration of a replica, and the small value types that its methods return.
 //!
-//! Nothing here does any work; ranges are checked where the configuration file is read.
+//! Value ranges are validated where the configuration file is parsed, not here.
 
-use crate::handover::HandOver;
-use crate::handover::trouble::DiskTrouble;
 use crate::message::{Lag, LeaderInfo};
 use crate::replication::arrival::RESPONSE_RATE_MIN;
+use crate::transfer::HandOver;
+use crate::transfer::trouble::DiskTrouble;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, Peer, ReplicaKey, VoterSet};
 use alloc::vec::Vec;
 
-/// Who this replica is, whom it forms a quorum with, and how patient it is.
+/// The configuration of a replica: its identity, its peers and its timeouts.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This replica; its id is not negative.
+    /// The identity of this replica. The node id must not be negative.
     pub local: ReplicaKey,
-    /// The static voters (kraft.version 0): their directory ids are undefined. May lack this
-    /// replica, which is then an observer.
+    /// The static voter set (kraft.version 0), with undefined directory ids. It applies only while
+    /// the log defines no voters. A replica outside the voter set is an observer.
     pub voters: VoterSet,
-    /// Whom to ask for the leader (negative ids). Empty: the voters other than this replica.
+    /// The bootstrap servers to ask for the leader, with negative ids. If there are none, or all
+    /// have failed, the other voters are asked.
     pub bootstrap: Vec<Peer>,
-    /// Where peers reach this replica; told in BeginQuorumEpoch and in responses that name the
-    /// leader.
+    /// The address that this replica advertises in BeginQuorumEpoch and in responses that name it
+    /// as the leader.
     pub local_endpoint: Endpoint,
-    /// `controller.quorum.election.timeout.ms`: an election may take this long and up to as much
-    /// again at random.
+    /// The election timeout (`controller.quorum.election.timeout.ms`). Each election uses a random
+    /// timeout between one and two times this value. A slow or full disk extends it.
     pub election_timeout_ms: u64,
-    /// `controller.quorum.fetch.timeout.ms`: a follower that hears nothing of its leader for this
-    /// long stands for election.
+    /// How long a follower waits without contact from its leader before it starts an election
+    /// (`controller.quorum.fetch.timeout.ms`).
     pub fetch_timeout_ms: u64,
-    /// `controller.quorum.progress.timeout.ms`: a leader from which no majority fetches for this
-    /// long resigns.
+    /// How long a leader waits without Fetch requests from a majority before it resigns
+    /// (`controller.quorum.progress.timeout.ms`).
     pub progress_timeout_ms: u64,
-    /// `controller.quorum.election.backoff.max.ms`: the longest pause before standing for election
-    /// after an EndQuorumEpoch or a lost election.
+    /// The maximum backoff before a new election after an EndQuorumEpoch or a lost election
+    /// (`controller.quorum.election.backoff.max.ms`).
     pub election_backoff_max_ms: u64,
-    /// `election.early.jitter.ms`: a follower at whose leader's address nobody listens asks for
-    /// pre-votes after a pause of up to this, at random.
+    /// The maximum random delay before a follower starts an early pre-vote because its leader
+    /// appears dead (`election.early.jitter.ms`).
     pub election_early_jitter_ms: u64,
-    /// `controller.quorum.request.timeout.ms`: a request without a response for this long has
-    /// failed.
+    /// How long to wait for a response before a request fails
+    /// (`controller.quorum.request.timeout.ms`).
     pub request_timeout_ms: u64,
-    /// `controller.quorum.retry.backoff.ms`: the pause after a first failure.
+    /// The backoff after the first failed request (`controller.quorum.retry.backoff.ms`).
     pub retry_backoff_ms: u64,
-    /// `quorum.retry.backoff.max.ms`: the pause doubles with each failure in a row up to this.
+    /// The upper limit of the retry backoff, which doubles with each consecutive failure
+    /// (`quorum.retry.backoff.max.ms`).
     pub retry_backoff_max_ms: u64,
-    /// How long the leader may hold a Fetch of this replica, in ms.
+    /// How long the leader may hold this replica's Fetch while waiting for records, in ms.
     pub fetch_max_wait_ms: i32,
-    /// Bound of the records in one response to a Fetch of this replica, in bytes.
+    /// The maximum size of the records that this replica requests in one Fetch, in bytes.
     pub fetch_max_bytes: i32,
-    /// `fetch.pipeline.depth`: Fetches that this replica keeps in flight to its leader, 1 to
-    /// [`FETCH_PIPELINE_DEPTH_MAX`](crate::FETCH_PIPELINE_DEPTH_MAX). 1: as Kafka does it.
+    /// The number of Fetch requests kept in flight to the leader (`fetch.pipeline.depth`), from 1
+    /// to [`FETCH_PIPELINE_DEPTH_MAX`](crate::FETCH_PIPELINE_DEPTH_MAX). A depth of 1 disables
+    /// pipelining, as in Kafka.
     pub fetch_pipeline_depth: usize,
-    /// `fetch.hw.linger.ms`: how long this leader may hold a response that would carry nothing but
-    /// a newer high watermark, in ms. Records that come meanwhile take it with them. 0: not at all.
+    /// How long the leader may delay a Fetch response that only carries a new high watermark, so
+    /// that new records can share the response (`fetch.hw.linger.ms`). 0 disables the delay.
     pub fetch_hw_linger_ms: u64,
-    /// The rate in bytes a second from which on a response that is still arriving counts as a sign
-    /// of life: [`RESPONSE_RATE_MIN`].
+    /// The minimum transfer rate, in bytes per second, at which a partly received response shows
+    /// that the peer is alive. Defaults to [`RESPONSE_RATE_MIN`].
     pub response_rate_min: u64,
-    /// Whom a leader prefers to itself.
+    /// The settings for automatic leadership transfer.
     pub hand_over: HandOver,
-    /// Seed of every random choice. The node id is mixed in, so that replicas which share a seed do
-    /// not stand for election at the same moment.
+    /// The seed for all random choices. The node id is mixed in, so that replicas with the same
+    /// seed do not start elections at the same moment.
     pub seed: u64,
 }
 
 impl Config {
-    /// A replica with the defaults of the configuration's keys, for tests and benches that change a
-    /// few of them.
+    /// Creates a configuration with default settings, for tests and benchmarks.
     #[must_use]
     pub fn with_defaults(local: ReplicaKey, voters: VoterSet, local_endpoint: Endpoint) -> Self {
         Self {
@@ -96,18 +98,17 @@ impl Config {
 /// The first offset of an epoch in the log, as `leader-epoch-checkpoint` keeps it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochStart {
-    /// The epoch.
+    /// The leader epoch.
     pub epoch: Epoch,
-    /// Offset of its first record.
+    /// The offset of the first record in the epoch.
     pub start_offset: Offset,
 }
 
-/// Where the epochs begin of a log that lost its records before `start` and ends at `end`
-/// (exclusive).
+/// Returns the epoch start offsets of a log after it is cut down to the range `start..end`.
 #[must_use]
 pub fn epochs_from(epochs: &[EpochStart], start: Offset, end: Offset) -> Vec<EpochStart> {
     let older = epochs.partition_point(|entry| entry.start_offset <= start);
-    // The epoch that the first record is of may have begun before it.
+    // The epoch of the first remaining record may have started before `start`.
     let first = older.checked_sub(1).map(|index| EpochStart {
         start_offset: start,
         ..epochs[index]
@@ -116,10 +117,10 @@ pub fn epochs_from(epochs: &[EpochStart], start: Offset, end: Offset) -> Vec<Epo
     kept.filter(|entry| entry.start_offset < end).collect()
 }
 
-/// The log as recovery found it; all of it is flushed.
+/// The state of the log after recovery. All of its records are durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogState {
-    /// First offset that is still there.
+    /// The first offset in the log.
     pub start_offset: Offset,
     /// Log end offset (exclusive).
     pub end_offset: Offset,
@@ -127,51 +128,52 @@ pub struct LogState {
     pub epochs: Vec<EpochStart>,
 }
 
-/// Where an append of the leader goes.
+/// The position that the leader assigned to an appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Offset of its first record.
+    /// The offset of the first record in the batch.
     pub base_offset: Offset,
     /// Epoch of the batch.
     pub epoch: Epoch,
 }
 
-/// This replica does not take appends: it does not lead, or its leadership is not durable yet.
+/// The error returned by an append when this replica is not the leader, or is not ready to accept
+/// appends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotLeader {
-    /// The leader as far as it is known here.
+    /// The current leader, as far as this replica knows.
     pub leader: LeaderInfo,
 }
 
-/// Why no response came to a request.
+/// The reason why a request received no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestFailure {
     /// The connection broke.
     Disconnected,
     /// The peer could not be reached or refused the connection.
     Refused,
-    /// The peer does not know the API in a version that can carry the request.
+    /// The peer supports no API version that can express the request.
     UnsupportedVersion,
 }
 
-/// How a follower stands to its leader.
+/// The replication status of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Following {
-    /// What the leader last said its high watermark was; `None` until it did.
+    /// The high watermark last reported by the leader, if any.
     pub leader_high_watermark: Option<Offset>,
-    /// A Fetch has succeeded since this leader is followed.
+    /// Whether a Fetch from the current leader has succeeded.
     pub has_fetched: bool,
-    /// Until when a voter waits for the next sign of life of the leader.
+    /// The time at which the fetch timeout expires unless the leader makes contact.
     pub fetch_deadline: Instant,
-    /// An observer's: when its leader last said how far behind it is, and what. `None` of a leader
-    /// that does not say it, such as Kafka's.
+    /// The lag that the leader last reported to this observer, and the time of the report. `None`
+    /// if the leader does not report lag, as is the case for Kafka.
     pub lag: Option<(Instant, Lag)>,
-    /// Its Fetches are pipelined: they do not wait for each other's responses.
+    /// Whether the follower keeps several Fetch requests in flight.
     pub is_pipelining: bool,
 }
 
 impl Following {
-    /// Whether a log that ends at `log_end` has all that the leader says is committed.
+    /// Returns whether a log that ends at `log_end` reaches the leader's high watermark.
     #[doc(hidden)]
     #[must_use]
     #[inline]
@@ -183,52 +185,55 @@ impl Following {
 /// The quorum as its leader sees it (DescribeQuorum).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumDescription {
-    /// This node.
+    /// The node id of the leader.
     pub leader_id: NodeId,
-    /// Its epoch.
+    /// The epoch of the leader.
     pub leader_epoch: Epoch,
-    /// Unknown until a record of this epoch is committed.
+    /// The high watermark, or `None` until a record of the leader's epoch is committed.
     pub high_watermark: Option<Offset>,
     /// Every voter, ascending by id.
     pub voters: Vec<ReplicaDescription>,
-    /// Replicas with an id that fetched in the last five minutes without being voters.
+    /// The non-voting replicas that have a node id and fetched in the last five minutes.
     pub observers: Vec<ReplicaDescription>,
-    /// The voters at the end of the reassignment that is under way; none if there is none.
+    /// The target voters of the reassignment in progress. Empty if there is no reassignment.
     pub targets: Vec<TargetDescription>,
 }
 
-/// A voter that a reassignment is to have.
+/// The status of one target voter of a reassignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TargetDescription {
-    /// The replica.
+    /// The replica that should become or remain a voter.
     pub replica: ReplicaKey,
-    /// Why it cannot become a voter now. `None`: it is one, or could be one.
+    /// The reason why the replica cannot become a voter yet. `None` if it is a voter or is ready to
+    /// become one.
     pub obstacle: Option<Obstacle>,
 }
 
 /// Why a replica cannot become a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// It does not fetch from the leader.
+    /// The replica is not fetching from the leader.
     Silent,
-    /// It has not said where it is reached, or does not support kraft.version 1.
+    /// The replica has not advertised an endpoint, or does not support kraft.version 1.
     Unsupported,
-    /// It has not caught up: it lacks so many records.
+    /// The replica is behind the high watermark by the given number of records. This is also
+    /// reported, possibly with 0 records, for a replica that is not allowed to lead.
     Lagging(u64),
 }
 
 /// One replica as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaDescription {
-    /// Who. The directory id is the one it fetches with, undefined if it never did.
+    /// The identity of the replica. For a static voter, the directory id is undefined until its
+    /// first Fetch.
     pub replica: ReplicaKey,
-    /// Its flushed end as its last Fetch said; unknown until it fetched. The leader's own: its log
-    /// end offset.
+    /// The flushed end offset from the replica's last Fetch, or `None` before the first one. For
+    /// the leader itself, this is the log end offset.
     pub log_end_offset: Option<Offset>,
-    /// When it fetched last.
+    /// The time of the replica's last Fetch.
     pub last_fetch: Option<Instant>,
-    /// When it last had everything that the leader had at the time.
+    /// The last time at which the replica was caught up with the leader's log.
     pub last_caught_up: Option<Instant>,
-    /// What is wrong with its disk.
+    /// The disk problems that the replica reports.
     pub trouble: DiskTrouble,
 }

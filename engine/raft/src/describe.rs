@@ -1,4 +1,4 @@
-//! What an operator sees of the quorum (DescribeQuorum), and what must hold at any time.
+//! The quorum status shown to operators (DescribeQuorum), and the replica's invariant checks.
 
 use crate::config::{QuorumDescription, ReplicaDescription};
 use crate::identity::Introduction;
@@ -8,17 +8,20 @@ use crate::replication::progress::Progress;
 use crate::types::{Instant, NodeId, ReplicaKey};
 
 impl Raft {
-    /// A node with the id of the leader sends only probes, because it finds no leader to follow.
-    pub(crate) fn note_namesake(&mut self, now: Instant, replica: ReplicaKey) {
+    /// Records a Fetch from another node that uses the leader's node id, so that operators can see
+    /// it. Such a node only sends probes, because it finds no leader to follow.
+    pub(crate) fn note_duplicate_leader_id(&mut self, now: Instant, replica: ReplicaKey) {
         if let State::Leader(leader) = &mut self.state
             && replica.id == self.config.local.id
             && replica != self.config.local
         {
-            leader.namesake.insert(Progress::new(replica)).last_fetch = Some(now);
+            leader.duplicate.insert(Progress::new(replica)).last_fetch = Some(now);
         }
     }
 
-    /// Copies of an observer's directory share one entry, in which their starts take turns.
+    /// Records the start id of a fetching process, which identifies its current run. If an observer
+    /// alternates between two start ids, two copies of its data directory are running, and the
+    /// duplicate is recorded.
     pub(crate) fn note_start(&mut self, now: Instant, sender: &Introduction) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(sender.replica)
@@ -28,25 +31,25 @@ impl Raft {
             (progress.former_start, progress.start) = (progress.start, sender.start);
             if is_back && leader.observers.get(sender.replica).is_some() {
                 leader
-                    .namesake
+                    .duplicate
                     .insert(Progress::new(sender.replica))
                     .last_fetch = Some(now);
             }
         }
     }
 
-    /// The voters that run with another data directory than the one that counts. The leader knows
-    /// all of them, and each knows of itself.
+    /// Returns the voters that are running with a different data directory than the voter set
+    /// names. A leader reports all such voters, and a follower reports only itself.
     #[doc(hidden)]
     pub fn uncounted_voters(&self, now: Instant) -> impl Iterator<Item = NodeId> {
-        let is_there = move |one: &Progress| one.is_there(now, self.config.fetch_timeout_ms);
+        let is_live = move |one: &Progress| one.is_live(now, self.config.fetch_timeout_ms);
         let is_replaced = move |id: &NodeId| match &self.state {
             State::Leader(leader) => {
                 let mut observers = leader.observers.active(now);
-                leader.voters.get(id).is_some_and(|voter| !is_there(voter))
-                    && observers.any(|one| one.key.id == *id && is_there(one))
+                leader.voters.get(id).is_some_and(|voter| !is_live(voter))
+                    && observers.any(|one| one.key.id == *id && is_live(one))
             }
-            // A log that is behind may lack the record that has made this directory a voter.
+            // A lagging log may lack the record that made this directory a voter.
             State::Follower(_) => {
                 let is_current =
                     (self.following()).is_some_and(|own| own.has_committed(self.log.end()));
@@ -59,7 +62,7 @@ impl Raft {
     }
 
     pub(crate) fn describe_quorum(&self, now: Instant) -> Option<QuorumDescription> {
-        // Before its election is durable a leader takes no records either.
+        // A leader is not described until its election is durable, just as it accepts no appends.
         let State::Leader(leader) = &self.state else {
             return None;
         };
@@ -75,8 +78,8 @@ impl Raft {
         };
         let describe_voter = |id: NodeId| leader.voters.get(&id).map_or(own, describe_replica);
         let voters = self.voters().voters().iter();
-        let namesake = leader.namesake.iter().filter(|one| !one.is_forgotten(now));
-        let observers = leader.observers.active(now).chain(namesake);
+        let duplicate = leader.duplicate.iter().filter(|one| !one.is_expired(now));
+        let observers = leader.observers.active(now).chain(duplicate);
         Some(QuorumDescription {
             leader_id: self.local_id(),
             leader_epoch: self.epoch(),
@@ -103,6 +106,8 @@ impl Raft {
             "a request to itself"
         );
         self.assert_state_invariants();
+        self.check_bootstrap_invariants();
+        self.eligibility.check_invariants();
     }
 
     fn assert_state_invariants(&self) {

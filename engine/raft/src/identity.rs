@@ -1,26 +1,30 @@
-//! Which process speaks for a voter id: the one with the voter's data directory, in its latest
-//! start.
+//! Ensures that only one process acts as each voter.
 //!
-//! An id is a line in a file that people copy. So each voter remembers the directory that belongs
-//! to each voter id, and the random start id of the process that uses it. Two rules follow:
+//! A node id is a line in a configuration file, and is easily copied. So each voter remembers the
+//! *holder* of every voter id: the data directory, and the *start id* of the process that
+//! uses it. Two rules follow:
 //!
-//! - **Another directory** is refused. It may take the place of a lost one only under a leader,
-//!   once the old process is silent and all other voters are in sync. The id is vacant first:
-//!   nobody's votes and acknowledgements count for it until all other voters have stored that. So
-//!   the old and the new process never count at the same time. A directory that was emptied and
-//!   formatted with its old directory id is another directory too: its start ids show that.
-//! - **Another start** of the same directory is an ordinary restart if the process before it is
-//!   gone. While that lives, the other one is a copy and is refused.
+//! - **A different directory** is refused. It can replace a lost one under a leader, once the
+//!   old process is silent and all other voters are in sync. The id first becomes *vacant*: no
+//!   votes or acknowledgements count for it until all other voters have stored the vacancy. So the
+//!   old and the new process never count at the same time. A directory that was wiped and formatted
+//!   with its old directory id also counts as different, which its start ids reveal.
+//!   With only two voters, no leader can be elected without the new directory, so the remaining
+//!   voter accepts it as soon as the old process has been silent for long enough.
+//! - **A different start id** with the same directory is an ordinary restart if the previous
+//!   process is gone. While that process is alive, the new one is refused as a copy.
 //!
-//! Voters also compare the ids in their voter lists: two lists can elect two leaders.
+//! Voters also compare their configured voter ids, because two different lists can elect two
+//! leaders.
 //!
-//! What a process says of itself comes beside its messages ([`Introduction`]). Kafka's nodes do not
-//! say it: of them only the directory is known. Nothing here is active before [`Raft::identify`].
+//! The input is the [`Introduction`] that a process sends on each connection. Kafka nodes send
+//! none, so only their directory is known. The checks are inactive until [`Raft::identify`] is
+//! called.
 //!
-//! Here is what a replica knows of processes; `admission` decides which of them are heard.
+//! This module holds the state, and `admission` makes the decisions.
 
 pub(crate) mod admission;
-pub(crate) mod founding;
+pub(crate) mod bootstrap;
 pub(crate) mod gap;
 pub(crate) mod gap_clock;
 pub(crate) mod history;
@@ -28,6 +32,7 @@ pub(crate) mod name;
 pub(crate) mod stamp;
 
 use crate::error_code::ErrorCode;
+use crate::identity::stamp::Stamp;
 use crate::message::Request;
 use crate::output::{Outputs, RequestToken};
 use crate::raft::Raft;
@@ -35,17 +40,22 @@ use crate::types::{DirectoryId, Endpoint, Epoch, Instant, NodeId, ReplicaKey};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// A process whose connection closed and that still lives is back within this time.
+/// The time within which a live process is expected to reconnect after its connection closes.
 const RECONNECT_MS: u64 = 100;
 
-/// Refused processes that are remembered.
+/// The maximum number of refused processes that are remembered.
 const REFUSED_MAX: usize = 16;
 
-/// The highest 16 bits of a start id that names its disk in the next 24.
+/// The value in the top 16 bits of a start id which signals that the next 24 bits identify the
+/// disk.
+///
+/// A start id identifies one run of a process, and changes with each restart.
 const NAMES_DISK: u64 = 0x5164;
 
-/// The start id of a process. `disk` is the same for all starts on one log, and differs after the
-/// directory was emptied. Older releases store and pass on such ids like any others.
+/// Builds a start id, which identifies one run of a process.
+///
+/// `disk` stays the same across restarts and changes when the directory is wiped. Older releases
+/// store and forward the id as an opaque number.
 #[doc(hidden)]
 #[must_use]
 pub fn start_id(disk: u32, random: u64) -> u64 {
@@ -53,43 +63,48 @@ pub fn start_id(disk: u32, random: u64) -> u64 {
     NAMES_DISK << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
 }
 
-/// Whether [`start_id`] has made this id. Older releases draw all its bits.
+/// Returns whether a start id contains a disk identifier. Older releases use fully random ids.
+///
+/// A start id identifies one run of a process, and changes with each restart.
 pub(crate) fn names_disk(start: u64) -> bool {
     start >> 48 == NAMES_DISK
 }
 
-/// Whether two starts surely ran on different logs.
+/// Returns whether two start ids are known to come from different disks.
+///
+/// A start id identifies one run of a process, and changes with each restart.
 pub(crate) fn are_on_other_disks(one: u64, other: u64) -> bool {
     names_disk(one) && names_disk(other) && one >> 24 != other >> 24
 }
 
-/// What a process says of itself before its first request or response on a connection.
+/// The identity and capabilities that a process sends before its first message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Introduction {
-    /// Its node id and data directory.
+    /// The node id and directory id of the process.
     pub replica: ReplicaKey,
-    /// Drawn at random at each start, never 0.
+    /// The start id: a random, non-zero number that identifies this run of the process.
     pub start: u64,
-    /// The voter ids of its configuration, ascending. Empty: it knows no voters.
+    /// The voter ids in the process's configuration, ascending. Empty if none are configured.
     pub voters: Vec<NodeId>,
-    /// Its controller listener.
+    /// The address of the process's controller listener.
     pub endpoint: Endpoint,
-    /// Where it serves clients, if it does.
+    /// The address of the process's client listener, if it has one.
     pub client_endpoint: Option<Endpoint>,
-    /// The highest kraft.version that it supports. From 1 on it follows changes of the voters.
+    /// The highest kraft.version that the process supports. Version 1 adds voter changes.
     pub kraft_version: i16,
-    /// Whether it can go on from a snapshot.
+    /// Whether the process can catch up from a snapshot.
     pub loads_snapshots: bool,
 }
 
-/// The process that holds a voter id, as voters store it and tell each other.
+/// The process that currently acts as a given voter. Voters persist and exchange these entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder {
-    /// The voter.
+    /// The node id of the voter.
     pub id: NodeId,
-    /// Its data directory. Undefined: the id is vacant, and no process counts for it.
+    /// The voter's data directory. If undefined, the voter id is vacant and no process may act for
+    /// it.
     pub directory_id: DirectoryId,
-    /// Its start id; 0 if it did not say one.
+    /// The id of the process's current run, or 0 if it did not send one.
     pub start: u64,
 }
 
@@ -98,39 +113,40 @@ pub struct Holder {
 pub enum RefusalReason {
     /// The voter id belongs to another data directory.
     OtherDirectory,
-    /// Another process with the same data directory lives.
+    /// Another process is running with the same data directory.
     CopiedDirectory,
-    /// It has fewer records than its data directory has acknowledged.
+    /// The process has fewer records than its data directory previously acknowledged.
     LostRecords,
-    /// Its list of voters has other ids.
+    /// The process is configured with different voter ids.
     OtherVoters,
 }
 
 /// A process that this replica refuses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedPeer {
-    /// Why.
+    /// The reason for the refusal.
     pub reason: RefusalReason,
-    /// The process.
+    /// The node id and directory id of the refused process.
     pub replica: ReplicaKey,
-    /// Its start id; 0 if it did not say one.
+    /// The id of the refused process's run, or 0 if it did not send one.
     pub start: u64,
-    /// Its controller listener, if it said so.
+    /// The controller listener of the refused process, if known.
     pub endpoint: Option<Endpoint>,
-    /// The voter ids of its configuration.
+    /// The voter ids in the refused process's configuration.
     pub voters: Vec<NodeId>,
-    /// The data directory that the id belongs to.
+    /// The id of the data directory that is accepted for this voter, for comparison with the
+    /// refused process's directory.
     pub holder: DirectoryId,
-    /// The controller listener of the process with that directory, if known.
+    /// The controller listener of the process that is accepted as this voter, if known.
     pub holder_endpoint: Option<Endpoint>,
-    /// When it was refused first.
+    /// The time of the first refusal.
     pub since: Instant,
-    /// When it was refused last.
+    /// The time of the latest refusal.
     pub at: Instant,
 }
 
 impl RefusalReason {
-    /// For the log.
+    /// Returns a description for log messages.
     pub(crate) fn text(self) -> &'static str {
         match self {
             Self::OtherDirectory => "a process whose voter id belongs to another data directory",
@@ -148,21 +164,22 @@ impl RefusalReason {
     }
 }
 
-/// The holder of a voter id, and when it was last there.
+/// The process that currently acts as a given voter, with information on its liveness.
 #[derive(Clone, Debug)]
-pub(crate) struct Held {
+pub(crate) struct HolderEntry {
     pub(crate) holder: Holder,
     pub(crate) seen_at: Instant,
-    /// Its connection closed then.
+    /// The time at which the process's connection closed, unless it has been seen since.
     pub(crate) left_at: Option<Instant>,
     pub(crate) endpoint: Option<Endpoint>,
-    /// A process with another directory asked for the id then.
+    /// The last time at which a process with a different directory tried to use the voter id.
     pub(crate) claimed_at: Option<Instant>,
-    /// The id is vacant since this version.
+    /// The value of `Identities::version` when this voter id became vacant, meaning that no process
+    /// may act as the voter until its directory is replaced.
     pub(crate) vacant_since: u64,
 }
 
-impl Held {
+impl HolderEntry {
     fn new(holder: Holder, now: Instant) -> Self {
         Self {
             holder,
@@ -179,27 +196,34 @@ impl Held {
     }
 }
 
-/// What this replica knows of the processes behind the voter ids.
+/// This replica's record of which process acts as each voter.
 #[derive(Debug)]
 pub(crate) struct Identities {
-    /// The log has a history id, so its node has met other voters. It started without their list.
+    /// Whether this node has lost its stored table of which process acts as each voter. This is
+    /// assumed if the table was empty at startup, although the node has been part of a quorum (its
+    /// log has a history id).
     pub(crate) has_lost_holders: bool,
     pub(crate) own: Introduction,
-    /// Other voters.
-    pub(crate) held: BTreeMap<NodeId, Held>,
-    /// Counts the changes that have to be stored, and how many of them are.
+    /// The process that currently acts as each of the other voters, by node id.
+    pub(crate) held: BTreeMap<NodeId, HolderEntry>,
+    /// The version of `held`, the table of which process acts as each voter. Each change that must
+    /// be persisted increments it.
     pub(crate) version: u64,
     pub(crate) stored: u64,
-    /// Who responds where a peer is configured to be, and whether it has other voters.
+    /// The process that responds at each peer's address, and whether its voter list differs from
+    /// the local one.
     pub(crate) responding: BTreeMap<NodeId, (Introduction, bool)>,
-    /// The start of the process whose request is handled; 0 if it did not say.
-    pub(crate) asking: u64,
-    /// The start that has this replica's vote.
+    /// The epoch of this replica's last vote, and the start id of the process that received it.
+    ///
+    /// A start id identifies one run of a process, and changes with each restart.
     pub(crate) voted: Option<(Epoch, u64)>,
-    /// A leader confirmed the holders then.
-    pub(crate) vouched_at: Option<Instant>,
-    /// This replica leads since then.
+    /// The time of the last contact with a leader. Such contact implicitly confirms that the local
+    /// table of which process acts as each voter is up to date.
+    pub(crate) confirmed_at: Option<Instant>,
+    /// The time at which this replica last became leader.
     pub(crate) leads_since: Instant,
+    /// The time of the latest accepted request. It serves as an estimate of the current time when a
+    /// voter's connection is reported closed, because that report has no timestamp.
     pub(crate) latest: Instant,
     pub(crate) refused: Vec<RefusedPeer>,
 }
@@ -218,7 +242,7 @@ impl Identities {
             directory_id,
             start,
         };
-        let held = held.or_insert_with(|| Held::new(holder, now));
+        let held = held.or_insert_with(|| HolderEntry::new(holder, now));
         held.holder = holder;
         held.seen_at = now;
         held.left_at = None;
@@ -238,7 +262,7 @@ impl Identities {
         }
     }
 
-    /// Whether the process that holds `id` was there a moment ago.
+    /// Returns whether the process that acts as voter `id` is presumed to be alive.
     pub(crate) fn is_alive(&self, id: NodeId, now: Instant, fetch_timeout_ms: u64) -> bool {
         let Some(held) = self.held.get(&id) else {
             return false;
@@ -246,12 +270,14 @@ impl Identities {
         let is_recent = |at: Instant| now.ms_since(at) < fetch_timeout_ms;
         match held.left_at {
             Some(left_at) => now.ms_since(left_at) < RECONNECT_MS,
-            None => is_recent(held.seen_at) || self.vouched_at.is_some_and(is_recent),
+            None => is_recent(held.seen_at) || self.confirmed_at.is_some_and(is_recent),
         }
     }
 
-    /// Takes note of a refused process. Whether that is to be reported: a process that was just
-    /// restarted may look like a copy for a moment.
+    /// Records a refused process, and returns whether to report it.
+    ///
+    /// A process that seems to run on a copy of a voter's data directory is reported only after a
+    /// fetch timeout, because a restarted voter can briefly look the same.
     pub(crate) fn refuse(
         &mut self,
         now: Instant,
@@ -295,29 +321,32 @@ impl Identities {
         reason != RefusalReason::CopiedDirectory || now.ms_since(since) >= fetch_timeout_ms
     }
 
-    /// A process that was refused is not any more.
+    /// Removes a process from the list of refused peers.
     pub(crate) fn accept(&mut self, replica: ReplicaKey, start: u64) {
         self.refused
             .retain(|refused| (refused.replica, refused.start) != (replica, start));
     }
 }
 
-/// Public calls. All are optional: without [`Raft::identify`] only ids count, as in Kafka.
+/// Optional process identity checks. Without [`Raft::identify`], peers are identified by their ids
+/// alone, as in Kafka.
 impl Raft {
-    /// Makes this replica tell processes apart. `own` is what it says of itself; `holders` is what
-    /// it stored of the voters at its last start. Call it once, before the first message.
+    /// Enables process identity checks. Call this once, before the first message.
+    ///
+    /// `own` describes the local process, and `holders` is the last persisted result of
+    /// [`Raft::holders`].
     pub fn identify(&mut self, now: Instant, own: Introduction, holders: &[Holder]) {
         let is_other = |holder: &&Holder| {
             holder.id != own.replica.id && self.voters().get(holder.id).is_some()
         };
         let held = holders.iter().filter(is_other).map(|holder| {
-            let held = Held {
+            let held = HolderEntry {
                 vacant_since: 1,
-                ..Held::new(*holder, now)
+                ..HolderEntry::new(*holder, now)
             };
             (holder.id, held)
         });
-        let held: BTreeMap<NodeId, Held> = held.collect();
+        let held: BTreeMap<NodeId, HolderEntry> = held.collect();
         let is_former = |one: &Holder| one.id != own.replica.id && !held.contains_key(&one.id);
         let has_former_voters = holders.iter().any(is_former);
         self.identities = Some(Identities {
@@ -327,9 +356,8 @@ impl Raft {
             version: 1 + u64::from(has_former_voters),
             stored: 1,
             responding: BTreeMap::new(),
-            asking: 0,
             voted: None,
-            vouched_at: None,
+            confirmed_at: None,
             leads_since: now,
             latest: now,
             refused: Vec::new(),
@@ -338,53 +366,52 @@ impl Raft {
         self.start_discovery(now);
     }
 
-    /// What this replica says of itself, if [`Raft::identify`] was called.
+    /// Returns the identity of the local process, if [`Raft::identify`] was called.
     #[must_use]
     pub fn introduction(&self) -> Option<&Introduction> {
         self.identities.as_ref().map(|identities| &identities.own)
     }
 
-    /// Serves a request, unless its process is refused. A refused request changes nothing.
+    /// Handles a request if its sender passes the identity checks, and otherwise responds with an
+    /// error.
     pub(crate) fn admit_request(
         &mut self,
         now: Instant,
         token: RequestToken,
         sender: Option<&Introduction>,
         request: &Request,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
-        if let Some((reason, replica)) = self.why_refused(now, sender, request) {
+        if let Some((reason, replica)) = self.why_refused(now, sender, request, stamp) {
             self.refuse_process(now, reason, replica, sender, out);
             self.refuse_request(token, request, reason, out);
             self.settle(now, out);
             return;
         }
         if let Some(identities) = &mut self.identities {
-            identities.asking = sender.map_or(0, |sender| sender.start);
             identities.latest = now;
         }
         if let Some(sender) = sender {
             self.note_address(now, sender);
         }
-        self.dispatch_request(now, token, request, out);
+        self.dispatch_request(now, token, request, sender, stamp, out);
         if let (Some(sender), Request::Fetch(fetch)) = (sender, request)
             && sender.replica == fetch.replica
             && self.check_fetch(fetch).is_none()
         {
             self.on_fetched_by(now, sender, out);
         }
-        if let Some(identities) = &mut self.identities {
-            identities.asking = 0;
-        }
     }
 
-    /// The process at the address of `peer` introduced itself. Each response of `peer` from now on
-    /// comes from that process.
+    /// Records the identity of the process at the address of `peer`. Later responses from `peer`
+    /// are attributed to that process.
     pub fn on_introduced(&mut self, now: Instant, peer: NodeId, introduction: &Introduction) {
         let has_other_voters = self.has_other_voters(introduction);
-        // Before its first record, the processes at these addresses may be of an earlier quorum.
+        // Until this replica has records, the processes at these addresses may belong to an earlier
+        // quorum.
         if !has_other_voters && !self.listens_first() {
-            self.check_voter(now, peer, introduction, false);
+            self.check_voter(now, peer, introduction, false, None);
         }
         self.on_probe_introduced(peer, introduction);
         if let Some(identities) = &mut self.identities {
@@ -396,13 +423,13 @@ impl Raft {
         }
     }
 
-    /// The process that responds at the address of `peer`, if it has introduced itself.
+    /// Returns the identity of the process at the address of `peer`, if it sent one.
     pub(crate) fn process_behind(&self, peer: NodeId) -> Option<&Introduction> {
         let responding = self.identities.as_ref()?.responding.get(&peer);
         responding.map(|(process, _)| process)
     }
 
-    /// A process that introduced itself closed its connection to this replica.
+    /// Reports that `sender` closed its connection to this replica.
     pub fn on_sender_left(&mut self, now: Instant, sender: &Introduction) {
         if let Some(identities) = &mut self.identities
             && let Some(held) = identities.held.get_mut(&sender.replica.id)
@@ -412,8 +439,8 @@ impl Raft {
         }
     }
 
-    /// Whether a leader may not know where this voter is reached, and what it supports: the log
-    /// does not say it, or something else.
+    /// Returns whether the leader may lack this voter's endpoint and capabilities, because the log
+    /// does not list the voter with its current address. Always `false` for an observer.
     #[must_use]
     pub fn is_unknown_to_leader(&self) -> bool {
         let local = &self.config.local_endpoint;
@@ -422,8 +449,8 @@ impl Raft {
         self.is_voter() && !(self.has_voters_in_log() && is_listed)
     }
 
-    /// Counts the changes of [`Raft::holders`]. Store them whenever it rises, then report it by
-    /// [`Raft::on_holders_stored`].
+    /// Returns the version of [`Raft::holders`], the table of which process acts as each voter.
+    /// Whenever the version increases, persist the table and then call [`Raft::on_holders_stored`].
     #[must_use]
     pub fn holders_version(&self) -> u64 {
         self.identities
@@ -431,7 +458,8 @@ impl Raft {
             .map_or(0, |identities| identities.version)
     }
 
-    /// The newest version of the holders that the disk has.
+    /// Returns the latest persisted version of [`Raft::holders`], the table of which process acts
+    /// as each voter.
     #[doc(hidden)]
     #[must_use]
     pub fn stored_holders_version(&self) -> u64 {
@@ -439,7 +467,7 @@ impl Raft {
         identities.map_or(0, |identities| identities.stored)
     }
 
-    /// The processes that hold the ids of the other voters, as far as they are known.
+    /// Returns the processes that are known to act as the other voters.
     #[must_use]
     pub fn holders(&self) -> Vec<Holder> {
         let identities = self.identities.iter();
@@ -447,8 +475,11 @@ impl Raft {
         held.map(|held| held.holder).collect()
     }
 
-    /// An observer keeps no holders. No leader tells it of a replaced disk, so as a new voter it
-    /// would refuse a voter that counts.
+    /// Clears the table of which process acts as each voter, if the voter set in the log does not
+    /// include this replica.
+    ///
+    /// Observers are not told about replaced disks. If this replica later became a voter, a stale
+    /// table would make it refuse a legitimate peer.
     pub(crate) fn forget_holders_as_observer(&mut self) {
         let is_observer = self.has_voters_in_log() && !self.is_voter();
         if let Some(identities) = self.identities.as_mut().filter(|_| is_observer)
@@ -459,14 +490,16 @@ impl Raft {
         }
     }
 
-    /// The holders of `version` are on stable storage.
+    /// Reports that the given version of [`Raft::holders`], the table of which process acts as each
+    /// voter, is durable.
     pub fn on_holders_stored(&mut self, version: u64) {
         if let Some(identities) = &mut self.identities {
             identities.stored = identities.stored.max(version);
         }
     }
 
-    /// Processes that are refused, the latest last.
+    /// Returns the refused processes, with the most recent last. A suspected copy of a data
+    /// directory is included only once it has been refused for a fetch timeout.
     pub fn refused_peers(&self) -> impl Iterator<Item = &RefusedPeer> {
         let refused = self.identities.iter();
         let refused = refused.flat_map(|identities| &identities.refused);
@@ -479,7 +512,7 @@ impl Raft {
 }
 
 impl Identities {
-    /// Whether a process with another directory waits to take the place of `id`.
+    /// Returns whether a process with a different directory recently tried to replace voter `id`.
     pub(crate) fn is_claimed(&self, id: NodeId, now: Instant) -> bool {
         const RECENT_MS: u64 = 5_000;
         let claimed_at = self.held.get(&id).and_then(|held| held.claimed_at);

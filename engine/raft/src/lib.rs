@@ -1,21 +1,29 @@
 //! KIP-595, the Raft protocol of Kafka's metadata quorum, as a pure state machine.
 //!
-//! A function of (state, input, now): no clock, no I/O, no randomness but a seeded generator. Feed
-//! [`Raft`] with requests, responses, disk reports and time; carry out the [`Output`]s in order.
+//! The crate reads no clock, performs no I/O and takes its randomness from a seeded generator, so
+//! every run can be replayed. The caller, called the *driver*, feeds [`Raft`] with inputs and
+//! executes the resulting [`Output`]s in order. Record data never passes through the crate.
 //!
-//! The files on top drive a replica. `raft` has its inputs, `turn` follows each of them, `sends`
-//! makes its requests, and `responses` takes the results. Three folders hold Raft itself:
+//! ```text
+//! requests, responses --> +------+ --> send, respond
+//! disk completions    --> | Raft | --> append, truncate, persist
+//! current time        --> +------+ --> commit, role change
+//! ```
 //!
-//! - `roles` has the six states, and `transitions` says which may follow which.
-//! - `election` has votes and announcements, and notices a dead or silent leader.
-//! - `replication` has the log without its records, the high watermark, pipelined Fetch, snapshots,
-//!   and the rounds that confirm a leader.
+//! `raft` defines the state and the inputs, `settle` runs after each input, `sends` builds
+//! requests, and `responses` handles their results. Three modules implement Raft itself:
+//!
+//! - `roles` has the six roles and the legal transitions between them.
+//! - `election` has voting, leader announcements and failure detection.
+//! - `replication` has log metadata, the high watermark, pipelined Fetch, snapshots and leadership
+//!   confirmation.
 //!
 //! Three more add what a quorum needs in production:
 //!
-//! - `membership` changes the voters, finds their addresses, and switches to a new log version.
-//! - `identity` keeps out wrong processes, disks and quorums. It also founds and restores a quorum.
-//! - `handover` moves the leadership, for an operator or because of a slow or full disk.
+//! - `membership` changes the voters, discovers their addresses and upgrades the log version.
+//! - `identity` rejects wrong processes, disks and quorums. It also bootstraps and restores a
+//!   quorum.
+//! - `transfer` moves the leadership, on request or because of a slow or full disk.
 #![no_std]
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
@@ -26,7 +34,6 @@ mod config;
 mod describe;
 mod election;
 mod error_code;
-mod handover;
 mod identity;
 mod membership;
 mod message;
@@ -38,20 +45,18 @@ mod released;
 mod replication;
 mod requests;
 mod responses;
-mod restore;
 mod rng;
 mod roles;
 mod sends;
-mod turn;
+mod settle;
+mod startup;
+mod transfer;
 mod types;
 
 pub use config::*;
-pub use election::leap::EPOCH_LEAP_MAX;
+pub use election::epoch_bound::EPOCH_LEAP_MAX;
 pub use error_code::*;
-pub use handover::HandOver;
-pub use handover::slow_disk::SlowDisk;
-pub use handover::trouble::{DiskTrouble, OffsetRange};
-pub use identity::founding::{Awaited, Founding};
+pub use identity::bootstrap::{Awaited, Founding};
 pub use identity::gap::Gap;
 pub use identity::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
 pub use identity::history::{FIRST_LEADER_END, HistoryId, HistoryWrite, StoredHistory};
@@ -73,5 +78,8 @@ pub use replication::confirm::Round;
 pub use replication::pacer::Pacer;
 pub use replication::pipeline::FETCH_PIPELINE_DEPTH_MAX;
 pub use replication::snapshot::{ANY_EPOCH, StoredSnapshot};
-pub use restore::StoredState;
+pub use startup::StoredState;
+pub use transfer::HandOver;
+pub use transfer::slow_disk::SlowDisk;
+pub use transfer::trouble::{DiskTrouble, OffsetRange};
 pub use types::*;

@@ -1,14 +1,17 @@
-//! The leader changes the voters, one at a time.
+//! Voter changes (KIP-853) and reassignment (KIP-595).
 //!
-//! - A new set differs from the one before by one voter, and that one is committed first. So any
-//!   majority of the one has a voter of the other (Raft thesis, 4.1).
-//! - A leader changes nothing before a record of its own epoch is committed.
-//! - A new voter has caught up. A majority of the new set fetches, and has responded after the
-//!   request (`change_check`).
-//! - No leader removes itself: it hands over first, and its successor removes it.
+//! The leader changes the voter set by appending a record, under these rules:
 //!
-//! An operator can also name the voters that are wanted. The leader then takes the steps by itself
-//! (KIP-595, reassignment), and each new leader goes on with them.
+//! - A new set differs from the previous one by one voter, and the previous one must be committed.
+//!   So their majorities always overlap (Raft thesis, 4.1).
+//! - A leader changes nothing until a record of its own epoch is committed.
+//! - A new voter must have caught up. A majority of the new set must be fetching, and must have
+//!   responded after the change was requested (`change_check`).
+//! - A leader never removes itself. It transfers leadership, and its successor removes it.
+//!
+//! In a *reassignment*, an operator names a target set, and the leader makes the single changes
+//! itself. It removes dead voters first, then alternates additions and removals, and leaves its own
+//! removal for last. The target is stored in the log, so each new leader continues the work.
 
 pub(crate) mod addresses;
 pub(crate) mod change_check;
@@ -18,9 +21,8 @@ pub(crate) mod upgrade;
 pub(crate) mod voters;
 
 use crate::config::{Obstacle, TargetDescription};
-use crate::handover::Cause;
 use crate::identity::Introduction;
-use crate::membership::change_check::Needs;
+use crate::membership::change_check::RequiredResponses;
 use crate::membership::voters::{Reassignment, VotersRecord};
 use crate::message::LeaderInfo;
 use crate::mutant::Mutant;
@@ -28,55 +30,64 @@ use crate::output::{Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::roles::leader::Leader;
+use crate::transfer::Cause;
 use crate::types::{Endpoint, Instant, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
 
 /// One change of the voters (KIP-853).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VoterChange {
-    /// A replica that fetches becomes a voter.
+    /// Promotes an observer to a voter.
     Add(Voter),
-    /// A voter becomes an observer.
+    /// Demotes a voter to an observer.
     Remove(ReplicaKey),
-    /// A voter is reached elsewhere.
+    /// Changes the address of a voter.
     Update(Voter),
 }
 
-/// Why the voters stay as they are. Nothing was written.
+/// The reason why a voter change was rejected. Nothing was appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VoterChangeError {
-    /// This replica does not lead.
+    /// This replica is not the leader.
     NotLeader(LeaderInfo),
-    /// The configuration names the voters, not the log.
+    /// The voter set is static: it comes from the configuration instead of the log.
     ConfiguredVoters,
-    /// The log names the voters already.
+    /// The voter set is already stored in the log.
     LoggedVoters,
-    /// These voters have not said that they support it.
+    /// The listed nodes have not reported support for the change.
     Unsupported(Vec<NodeId>),
-    /// The change before this one is not committed yet, or nothing of this epoch is. Or the new
-    /// voters have not responded yet. Repeat the call.
+    /// The change should be retried. The leader is waiting for one of these:
+    ///
+    /// - The commit of the previous change.
+    /// - The commit of the first record of its epoch.
+    /// - Responses from the members of the resulting voter set.
     NotReady,
     /// A reassignment is under way.
     Reassigning,
     /// There is no reassignment to cancel.
     NotReassigning,
-    /// There is a voter with this id.
+    /// A voter with this id already exists.
     AlreadyVoter,
     /// There is no such voter.
     NotVoter,
-    /// The replica does not fetch, or has not caught up.
+    /// The replica cannot become a voter yet, for one of these reasons:
+    ///
+    /// - It is not fetching, or has not caught up.
+    /// - It is not allowed to lead.
+    /// - Its address has not been verified yet.
     NotCaughtUp,
-    /// Of the new voters, too few fetch for a majority.
+    /// Too few members of the new voter set are fetching to form a majority.
     NoMajority,
-    /// An empty set of voters, or the same id twice.
+    /// The voter set is invalid, for example because it is empty or repeats an id.
     InvalidVoters,
-    /// This leader is to go. It hands over first; its successor takes the change.
+    /// The leader is transferring leadership, for example because it is being removed. Retry the
+    /// change on its successor.
     HandingOver,
-    /// This leader is to go, and no voter that stays can take over.
+    /// The change would remove the leader, and no remaining voter can take over.
     NoSuccessor,
 }
 
-/// What a reassignment does next.
+/// The next action of a reassignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Write(VoterSet),
@@ -85,13 +96,19 @@ enum Step {
 }
 
 impl Raft {
-    /// Changes the voters by one. The change is done once the returned offset is committed.
+    /// Adds, removes or updates one voter. The change is complete once the returned offset is
+    /// committed.
     ///
-    /// The first call asks the new voters and returns [`VoterChangeError::NotReady`]. Repeat it
-    /// until they have responded. The same holds for a reassignment and its cancel.
+    /// To add or remove a voter, the first call contacts the members of the resulting voter set and
+    /// returns [`VoterChangeError::NotReady`], unless no response is needed. Retry until they have
+    /// responded. The same applies to starting and cancelling a reassignment, but not to an address
+    /// update.
+    ///
+    /// The leader does not remove itself. It starts a leadership transfer if possible, and returns
+    /// an error. Retry the removal on its successor.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the change is not possible now. Nothing is appended in that case.
     pub fn change_voters(
         &mut self,
         now: Instant,
@@ -146,22 +163,24 @@ impl Raft {
         }
         // A new address changes no majority.
         if !is_update {
-            self.check_change(now, Needs::of_change(self.voters(), &next), out)?;
+            self.check_change(now, RequiredResponses::of_change(self.voters(), &next), out)?;
         }
         if !next.contains(self.config.local) && !self.is_mutant(Mutant::LeaderRemovesItself) {
-            return Err(self.give_way_to(now, &next, out));
+            return Err(self.transfer_before_removal(now, &next, out));
         }
         let offset = self.append_voters(now, next, reassignment, &[], out);
         self.settle(now, out);
         Ok(offset)
     }
 
-    /// Has the leader bring the voters to `target`, step by step. A reassignment that is under way
-    /// gets the new target. The target is in the log once the returned offset is committed. A
-    /// target that the log has already is not appended again.
+    /// Starts a reassignment that changes the voters to `target` one at a time, replacing the
+    /// target of any reassignment in progress.
+    ///
+    /// The target is durable once the returned offset is committed. A target that is already in the
+    /// log is not appended again.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the reassignment cannot start now. Nothing is appended in that case.
     pub fn reassign_voters(
         &mut self,
         now: Instant,
@@ -200,18 +219,19 @@ impl Raft {
         Ok(offset)
     }
 
-    /// The responses that a request for `target` needs.
+    /// Returns which replicas must respond before a reassignment to `target` is accepted.
     fn needs_of_target(
         &self,
         now: Instant,
         record: &VotersRecord,
         target: &[ReplicaKey],
-    ) -> Result<Needs, VoterChangeError> {
-        let mut needs = Needs::of_change(&record.voters, &record.voters);
+    ) -> Result<RequiredResponses, VoterChangeError> {
+        let mut needs = RequiredResponses::of_change(&record.voters, &record.voters);
         let live = target.iter().filter(|key| self.is_live(now, **key)).count();
         match &record.reassignment {
             Some(known) if known.target == target => return Ok(needs),
-            // Whoever names the present voters may mean a new directory that has not fetched yet.
+            // An operator who names the current voters may mean a new directory that has not
+            // fetched yet.
             None if is_reached(&record.voters, target) => {
                 if live < target.len() {
                     return Err(VoterChangeError::NotCaughtUp);
@@ -236,11 +256,11 @@ impl Raft {
         Ok(needs)
     }
 
-    /// Leads the voters back to those before the reassignment. A second cancel stops where things
-    /// stand: one of the original voters may be gone for good.
+    /// Cancels the reassignment by returning to the original voters. A second cancellation keeps
+    /// the current voters, because an original voter may be permanently lost.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the cancellation is not possible now. Nothing is appended in that case.
     pub fn cancel_reassignment(
         &mut self,
         now: Instant,
@@ -251,7 +271,7 @@ impl Raft {
             return Err(VoterChangeError::NotReassigning);
         };
         let voters = record.voters.clone();
-        self.check_change(now, Needs::of_change(&voters, &voters), out)?;
+        self.check_change(now, RequiredResponses::of_change(&voters, &voters), out)?;
         let offset = if known.target == known.original {
             self.append_voters(now, voters, None, &[], out)
         } else {
@@ -265,7 +285,7 @@ impl Raft {
         Ok(offset)
     }
 
-    /// The first leader writes the voters that the quorum was formatted with.
+    /// Appends the voter set that the quorum was formatted with, unless it is already in the log.
     pub(crate) fn maybe_write_first_voters(&mut self, now: Instant, out: &mut Outputs) {
         if let Some(record) = self.voters_record()
             && record.offset < Offset(0)
@@ -275,8 +295,8 @@ impl Raft {
         }
     }
 
-    /// A replica that fetches from this leader says that it follows changes of the voters, and
-    /// where it is reached. Forgotten when this replica leads no more.
+    /// Records that a fetching replica supports voter changes, along with its endpoint. This is
+    /// forgotten when the leadership ends.
     pub fn on_voter_candidate(&mut self, voter: Voter) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(voter.key)
@@ -286,8 +306,8 @@ impl Raft {
         }
     }
 
-    /// The same for a process that introduced itself, with each of its Fetches. If it is a voter
-    /// that has moved, the log says so as soon as it can.
+    /// Records the endpoint and capabilities of the sender of a Fetch. If a voter's address has
+    /// changed, tries to update it in the log.
     pub(crate) fn on_fetched_by(&mut self, now: Instant, sender: &Introduction, out: &mut Outputs) {
         self.note_start(now, sender);
         let State::Leader(leader) = &mut self.state else {
@@ -308,12 +328,12 @@ impl Raft {
                 key: sender.replica,
                 endpoint: sender.endpoint.clone(),
             };
-            // It comes with the next Fetch again.
+            // A failure is retried on the next Fetch.
             let _ = self.change_voters(now, &VoterChange::Update(voter), out);
         }
     }
 
-    /// Where a replica said that it is reached as a voter.
+    /// Returns the endpoint that a replica advertised to this leader.
     #[must_use]
     pub fn endpoint_of(&self, key: ReplicaKey) -> Option<Endpoint> {
         let State::Leader(leader) = &self.state else {
@@ -322,7 +342,10 @@ impl Raft {
         leader.known(key)?.endpoint.clone()
     }
 
-    /// The replica whose process has this start id, if it fetches from this leader.
+    /// Returns the key of the replica with the given node id and start id, if it fetches from this
+    /// leader.
+    ///
+    /// A start id identifies one run of a process, and changes with each restart.
     #[doc(hidden)]
     #[must_use]
     pub fn replica_with_start(&self, now: Instant, id: NodeId, start: u64) -> Option<ReplicaKey> {
@@ -333,8 +356,10 @@ impl Raft {
         Some(all.find(|one| (one.key.id, one.start) == (id, start))?.key)
     }
 
-    /// The replica that a node id stands for, if this replica leads: the voter, or the one that
-    /// fetches if the voter is silent or there is none.
+    /// Resolves a node id to a replica, if this replica is the leader.
+    ///
+    /// If several replicas have that id, the order of preference is: a fetching voter, a fetching
+    /// observer, a silent voter, a silent observer.
     #[must_use]
     pub fn replica_with_id(&self, now: Instant, id: NodeId) -> Option<ReplicaKey> {
         let State::Leader(leader) = &self.state else {
@@ -343,33 +368,34 @@ impl Raft {
         if id == self.local_id() {
             return Some(self.config.local);
         }
-        let is_there = |progress: &&Progress| {
-            progress.key.id == id && progress.is_there(now, self.config.fetch_timeout_ms)
+        let is_live = |progress: &&Progress| {
+            progress.key.id == id && progress.is_live(now, self.config.fetch_timeout_ms)
         };
         let voter = self.voters().get(id).map(|voter| voter.key);
-        if leader.voters.get(&id).is_some_and(|voter| is_there(&voter)) {
+        if leader.voters.get(&id).is_some_and(|voter| is_live(&voter)) {
             return voter;
         }
         let observers = || leader.observers.active(now).filter(|one| one.key.id == id);
-        let fetches = observers().find(is_there).map(|progress| progress.key);
+        let fetches = observers().find(is_live).map(|progress| progress.key);
         let known = || observers().next().map(|progress| progress.key);
         fetches.or(voter).or_else(known)
     }
 
-    /// Whether two data directories with this id both fetch, or did a moment ago: the old process
-    /// may have died just now.
+    /// Returns whether two different data directories recently fetched with this node id. One of
+    /// the processes may have just died.
     #[must_use]
     pub fn has_two_directories(&self, now: Instant, id: NodeId) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let is_there = |progress: &Progress| progress.is_there(now, self.config.fetch_timeout_ms);
+        let is_live = |progress: &Progress| progress.is_live(now, self.config.fetch_timeout_ms);
         let others = leader.observers.active(now).filter(|one| one.key.id == id);
         let all = leader.voters.get(&id).into_iter().chain(others);
-        all.filter(|one| is_there(one)).count() > 1
+        all.filter(|one| is_live(one)).count() > 1
     }
 
-    /// The targets of the reassignment that is under way, and what keeps each from being a voter.
+    /// Returns the target voters of the current reassignment, each with the reason why it cannot be
+    /// promoted yet.
     pub(crate) fn describe_targets(&self, now: Instant) -> Vec<TargetDescription> {
         let reassignment = self
             .voters_record()
@@ -382,7 +408,8 @@ impl Raft {
         targets.iter().map(describe).collect()
     }
 
-    /// Why a replica cannot become a voter now; `None` if it can, or is one.
+    /// Returns why a replica cannot become a voter now, or `None` if it can or already is one. Only
+    /// the leader can tell, so any other node returns `None`.
     #[must_use]
     pub fn obstacle(&self, now: Instant, replica: ReplicaKey) -> Option<Obstacle> {
         let State::Leader(leader) = &self.state else {
@@ -392,9 +419,9 @@ impl Raft {
             return None;
         }
         let progress = leader.observers.get(replica);
-        let is_there =
+        let is_live =
             |known: &&Progress| known.has_fetched_within(now, self.config.fetch_timeout_ms);
-        let Some(progress) = progress.filter(is_there) else {
+        let Some(progress) = progress.filter(is_live) else {
             return Some(Obstacle::Silent);
         };
         if progress.endpoint.is_none() {
@@ -408,7 +435,7 @@ impl Raft {
         Some(Obstacle::Lagging(missing.max(0).unsigned_abs()))
     }
 
-    /// Whether this leader may write a new set of voters now.
+    /// Checks that this replica is a leader that may append a new voter set now.
     pub(crate) fn check_may_change(&self) -> Result<(), VoterChangeError> {
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
@@ -442,12 +469,12 @@ impl Raft {
             .ok_or(VoterChangeError::ConfiguredVoters)
     }
 
-    /// Whether a replica fetches that does not follow changes of the voters.
+    /// Returns whether an observer runs a release that is too old for it to become a voter.
     fn is_too_old(&self, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        // It may have caught up before a switch of the format.
+        // The observer may have caught up before the log version was raised.
         let is_old = |known: &Progress| {
             known.is_quorate && known.endpoint.is_none()
                 || self.too_old_to_serve(known.stamp).is_some()
@@ -455,8 +482,8 @@ impl Raft {
         leader.observers.get(key).is_some_and(is_old)
     }
 
-    /// Whether a replica may become a voter: its last round of records took less than an election
-    /// (Raft thesis, 4.2.1), it still fetches, and it may lead.
+    /// Returns whether an observer is ready for promotion: it was caught up within the last
+    /// election timeout (Raft thesis, 4.2.1), is still fetching and is allowed to lead.
     fn has_caught_up(&self, now: Instant, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
@@ -472,25 +499,25 @@ impl Raft {
         leader.observers.get(key).is_some_and(is_recent) && !self.is_locked(key)
     }
 
-    /// Whether of these voters a majority fetches, this leader included.
+    /// Returns whether a majority of `voters` is alive, counting this leader.
     fn has_live_majority(&self, now: Instant, voters: &VoterSet) -> bool {
         let live = voters.voters().iter();
         let live = live.filter(|voter| self.is_live(now, voter.key)).count();
         live >= voters.majority() || self.is_mutant(Mutant::MajorityNotChecked)
     }
 
-    /// Whether this is the leader itself, or a replica that fetches from it.
+    /// Returns whether `key` is this leader or a replica that is fetching from it.
     fn is_live(&self, now: Instant, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         // The process behind a closed connection has most likely died.
-        let fetches = |known: &Progress| known.is_there(now, self.config.fetch_timeout_ms);
+        let fetches = |known: &Progress| known.is_live(now, self.config.fetch_timeout_ms);
         key == self.config.local || leader.known(key).is_some_and(fetches)
     }
 
-    /// Whether a node has not fetched from this leader for so long that clients and tools should
-    /// not be sent to it.
+    /// Returns whether a node has not fetched from this leader for so long that clients should not
+    /// be directed to it.
     #[must_use]
     pub fn is_silent(&self, now: Instant, id: NodeId) -> bool {
         let State::Leader(leader) = &self.state else {
@@ -506,28 +533,29 @@ impl Raft {
             .flatten()
             .unwrap_or(leader.since)
             .max(leader.since);
-        id != self.local_id() && now.ms_since(heard_at) >= self.patience_ms()
+        id != self.local_id() && now.ms_since(heard_at) >= self.liveness_timeout_ms()
     }
 
-    /// How long a new leader may still miss observers that run. They must first give up the leader
-    /// before it, and then find this one.
+    /// Returns the time in ms until a new leader can expect to know all running observers. They
+    /// must first time out on the previous leader and then find this one.
     #[doc(hidden)]
     #[must_use]
     pub fn observers_known_in_ms(&self, now: Instant) -> u64 {
         let State::Leader(leader) = &self.state else {
             return 0;
         };
-        let search_ms = self.patience_ms() + self.config.retry_backoff_max_ms;
+        let search_ms = self.liveness_timeout_ms() + self.config.retry_backoff_max_ms;
         search_ms.saturating_sub(now.ms_since(leader.since))
     }
 
-    /// A replica that is silent for so long is taken for dead.
-    fn patience_ms(&self) -> u64 {
+    /// Returns how long a replica must be silent to be presumed dead.
+    fn liveness_timeout_ms(&self) -> u64 {
         self.config.fetch_timeout_ms * 3 / 2
     }
 
-    /// Begins to hand over to the best of the voters that stay.
-    fn give_way_to(
+    /// Starts a leadership transfer to the best voter in `staying`, and returns the error to report
+    /// for the pending change.
+    fn transfer_before_removal(
         &mut self,
         now: Instant,
         staying: &VoterSet,
@@ -536,23 +564,23 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return VoterChangeError::NotLeader(self.leader_info());
         };
-        if leader.transfer.is_some() {
+        if leader.transfers.active().is_some() {
             return VoterChangeError::HandingOver;
         }
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let is_there = |key: &ReplicaKey| {
+        let is_live = |key: &ReplicaKey| {
             let known = leader.known(*key);
             let stays = staying.contains(*key) || self.is_mutant(Mutant::LeavingVoterLeads);
             let known = known.filter(|known| !known.is_locked());
             stays && known.is_some_and(|known| known.has_fetched_within(now, fetch_timeout_ms))
         };
-        // Kafka's leaders take no steps, and leave a reassignment to the next one of ours.
+        // Prefer a Quorate node, because a Kafka leader does not continue a reassignment.
         let takes_steps =
             |key: &ReplicaKey| leader.known(*key).is_some_and(|known| known.start != 0);
         let there: Vec<ReplicaKey> = self
             .successors(now, leader)
             .into_iter()
-            .filter(is_there)
+            .filter(is_live)
             .collect();
         let best = there.iter().find(|key| takes_steps(key));
         let successor = best.or(there.first()).copied();
@@ -563,7 +591,8 @@ impl Raft {
         VoterChangeError::HandingOver
     }
 
-    /// Writes the next voters of a reassignment. The last ones have the order of the target.
+    /// Appends the next voter set of a reassignment. The final set ends the reassignment, and lists
+    /// the voters in the order in which the operator gave them.
     fn append_step(
         &mut self,
         now: Instant,
@@ -577,7 +606,8 @@ impl Raft {
         self.append_voters(now, voters, Some(reassignment), &[], out)
     }
 
-    /// `first`: the voters that are shown first; else those that were.
+    /// Appends a voters record and returns its offset. In the order shown to operators, the voters
+    /// in `first` come first, and the others keep their previous order.
     pub(crate) fn append_voters(
         &mut self,
         now: Instant,
@@ -621,18 +651,18 @@ impl Raft {
         offset
     }
 
-    /// The voters that count are others now: what a leader knows of a replica goes with it from the
-    /// observers to the voters, or back.
+    /// Updates the leader's state for a new voter set, moving replication progress between voters
+    /// and observers.
     fn on_voters_changed(&mut self, now: Instant, out: &mut Outputs) {
         let local = self.local_id();
         let others = self.voters().voters().iter().map(|voter| voter.key);
         let others: Vec<ReplicaKey> = others.filter(|key| key.id != local).collect();
         let check_quorum_at = now.plus_ms(self.check_quorum_ms());
-        let shows_all = self.is_mutant(Mutant::RemovalToldEarly);
+        let serves_uncommitted = self.is_mutant(Mutant::RemovalToldEarly);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        leader.adopt(now, &others, check_quorum_at, shows_all);
+        leader.adopt(now, &others, check_quorum_at, serves_uncommitted);
         // The next change needs a round of its own.
         leader.checks.clear();
         // The process that fetched as an observer holds the id from now on.
@@ -651,30 +681,31 @@ impl Raft {
                 }
             }
         }
-        let successor = leader.transfer.as_ref().map(|transfer| transfer.successor);
+        let successor = leader.transfers.active().map(|transfer| transfer.successor);
         if successor.is_some_and(|id| !others.iter().any(|key| key.id == id)) {
-            self.give_up_transfer(out);
+            self.abort_transfer(out);
         }
         self.forget_former_voters();
         self.maybe_advance_high_watermark(now, out);
     }
 
-    /// What was noted of voters says nothing of those that are none any more.
+    /// Drops the state kept about replicas that are no longer voters.
     pub(crate) fn forget_former_voters(&mut self) {
         self.forget_holders_as_observer();
         let voters = self.voters.current();
         self.gone.retain(|id| voters.get(*id).is_some());
-        self.demoted.retain(|(id, _)| voters.get(*id).is_some());
-        self.heir = self.heir.filter(|id| voters.get(*id).is_some());
+        self.eligibility.retain_voters(voters);
         if let Some(identities) = &mut self.identities {
             let before = identities.held.len();
             identities.held.retain(|id, _| voters.get(*id).is_some());
-            // A stored holder would count again at a start after its id has returned.
+            // Persist the removal, or the stale holder would apply after a restart if its id is
+            // added again.
             identities.version += u64::from(identities.held.len() < before);
         }
     }
 
-    /// This leader, or a voter that fetches from it, is reached elsewhere than the log says.
+    /// Appends a voters record if the verified address of this leader or another voter differs from
+    /// the one in the log.
     pub(crate) fn maybe_correct_address(&mut self, now: Instant, out: &mut Outputs) {
         let Some(voter) = self.moved_voter() else {
             return;
@@ -724,16 +755,18 @@ impl Raft {
                         staying = without(&staying, voter.key);
                     }
                 }
-                self.give_way_to(now, &staying, out);
+                self.transfer_before_removal(now, &staying, out);
             }
             Step::Write(_) | Step::Wait => {}
         }
     }
 
-    /// The responses that the step to `next` needs. Dead voters go first. So a step that removes
-    /// none waits until each other voter that is to go has responded, or counts as dead.
-    fn needs_of_step(&self, now: Instant, next: &VoterSet) -> Needs {
-        let mut needs = Needs::of_change(self.voters(), next);
+    /// Returns which replicas must respond before a reassignment moves to the voter set `next`.
+    ///
+    /// Dead voters are removed first. So any other step waits until each remaining outgoing voter
+    /// has responded or is presumed dead.
+    fn needs_of_step(&self, now: Instant, next: &VoterSet) -> RequiredResponses {
+        let mut needs = RequiredResponses::of_change(self.voters(), next);
         needs.is_step = true;
         let keys = self.voters().voters().iter().map(|voter| voter.key);
         let mut removed = keys.clone().filter(|key| !has(next, *key));
@@ -744,14 +777,15 @@ impl Raft {
         needs
     }
 
-    /// Whether a voter has not fetched from this leader for so long that it counts as dead.
+    /// Returns whether a voter has not fetched from this leader for so long that it is presumed
+    /// dead.
     fn is_dead(&self, now: Instant, key: ReplicaKey) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
         let last_fetch = leader.known(key).and_then(|progress| progress.last_fetch);
         let heard_at = last_fetch.unwrap_or(leader.since).max(leader.since);
-        key != self.config.local && now.ms_since(heard_at) >= self.patience_ms()
+        key != self.config.local && now.ms_since(heard_at) >= self.liveness_timeout_ms()
     }
 
     fn next_step(&self, now: Instant, voters: &VoterSet, target: &[ReplicaKey]) -> Step {
@@ -765,7 +799,8 @@ impl Raft {
             .iter()
             .filter(|key| keys().all(|voter| voter != **key));
         let joining: Vec<ReplicaKey> = joining.copied().collect();
-        // A dead voter only raises the majority: to add first would make the next failure fatal.
+        // A dead voter only increases the required majority. Adding a voter first would make the
+        // next failure fatal.
         let first = leaving.iter().find(|key| self.is_dead(now, **key));
         if let Some(silent) = first.filter(|_| !self.is_mutant(Mutant::DeadRemovedLast)) {
             return Step::Write(without(voters, *silent));
@@ -782,7 +817,7 @@ impl Raft {
             if let Some(best) = best.and_then(Progress::as_voter) {
                 return Step::Write(with(voters, best));
             }
-            // The same id with another directory: the old voter goes first.
+            // A new directory with an existing id can only be added after the old voter is removed.
             let has_old = |key: &ReplicaKey| voters.get(key.id).is_some();
             if !joining.iter().all(has_old) {
                 return Step::Wait;
@@ -795,7 +830,8 @@ impl Raft {
         }
     }
 
-    /// Whether this voter is to be removed: it does not take over a leadership.
+    /// Returns whether the current reassignment removes this voter, which leaves it out of the
+    /// leader's list of preferred successors.
     pub(crate) fn is_leaving(&self, key: ReplicaKey) -> bool {
         let reassignment = self
             .voters_record()
@@ -805,7 +841,7 @@ impl Raft {
 }
 
 impl Progress {
-    /// The replica as a voter, if it could be one.
+    /// Returns the replica as a voter set entry, if its endpoint and directory id are known.
     pub(crate) fn as_voter(&self) -> Option<Voter> {
         let endpoint = self.endpoint.clone()?;
         let key = self.key;
@@ -816,7 +852,7 @@ impl Progress {
 }
 
 impl Leader {
-    /// What is known of a replica, voter or not.
+    /// Returns the replication progress of a voter or observer.
     pub(crate) fn known(&self, key: ReplicaKey) -> Option<&Progress> {
         match self.voters.get(&key.id) {
             Some(voter) if voter.key == key => Some(voter),
@@ -824,13 +860,13 @@ impl Leader {
         }
     }
 
-    /// Counts these other voters from now on.
+    /// Makes `others` the tracked voters, and moves former voters to the observers.
     fn adopt(
         &mut self,
         now: Instant,
         others: &[ReplicaKey],
         check_quorum_at: Instant,
-        shows_all: bool,
+        serves_uncommitted: bool,
     ) {
         let is_voter = |progress: &Progress| others.iter().any(|key| key.matches(progress.key));
         let former: Vec<NodeId> = self
@@ -852,7 +888,7 @@ impl Leader {
             }
         }
         self.fetched.retain(|id| self.voters.contains_key(id));
-        self.shows_all = shows_all;
+        self.serves_uncommitted = serves_uncommitted;
         if self.voters.is_empty() {
             (self.check_quorum_deadline, self.begin_deadline) = (None, None);
         } else {
@@ -871,7 +907,7 @@ fn without(voters: &VoterSet, key: ReplicaKey) -> VoterSet {
     VoterSet::new(others.cloned().collect())
 }
 
-/// The ids of `voters` in this order, each once.
+/// Removes duplicates and non-voters from `ids`, preserving the order.
 fn without_repeats(ids: Vec<NodeId>, voters: &VoterSet) -> Vec<NodeId> {
     let mut once = Vec::with_capacity(voters.len());
     for id in ids {
@@ -882,7 +918,7 @@ fn without_repeats(ids: Vec<NodeId>, voters: &VoterSet) -> Vec<NodeId> {
     once
 }
 
-/// Whether these are the voters of the target.
+/// Returns whether `voters` consists of exactly the replicas in `target`.
 fn is_reached(voters: &VoterSet, target: &[ReplicaKey]) -> bool {
     voters.len() == target.len() && target.iter().all(|key| has(voters, *key))
 }

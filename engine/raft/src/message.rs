@@ -1,12 +1,12 @@
-//! The raft requests and responses between replicas, free of wire details.
+//! The requests and responses exchanged between replicas, independent of their wire format.
 //!
-//! Cluster id, topic and partition are checked where frames become these messages; here every
-//! message is about the one log of this quorum. Records do not travel in here: a Fetch response
-//! names the range, and whoever drives the core attaches the bytes.
+//! The cluster id, topic and partition are validated during decoding, so every message here
+//! concerns the quorum's single log. Messages contain no record data. A Fetch response only
+//! specifies a range, and the driver attaches the bytes.
 
 use crate::error_code::ErrorCode;
-use crate::handover::trouble::DiskTrouble;
 use crate::identity::Holder;
+use crate::transfer::trouble::DiskTrouble;
 use crate::types::{Endpoint, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
 
@@ -15,18 +15,18 @@ use alloc::vec::Vec;
 pub enum Request {
     /// A candidate or prospective candidate asks for a vote.
     Vote(VoteRequest),
-    /// A new leader announces itself.
+    /// A leader announces itself, or checks that a replica still follows it.
     BeginQuorumEpoch(BeginQuorumEpochRequest),
-    /// A leader resigns.
+    /// A leader resigns, a candidate withdraws, or an operator requests a leadership transfer.
     EndQuorumEpoch(EndQuorumEpochRequest),
     /// A replica fetches records; its offset acknowledges what it has flushed.
     Fetch(FetchRequest),
-    /// A replica asks for a piece of a snapshot.
+    /// A replica requests a chunk of a snapshot.
     FetchSnapshot(FetchSnapshotRequest),
 }
 
 impl Request {
-    /// Whether this is a Fetch that follows others of its session, on their connection.
+    /// Returns whether this is a pipelined Fetch that continues an existing session.
     #[must_use]
     pub fn continues_session(&self) -> bool {
         let Self::Fetch(fetch) = self else {
@@ -39,20 +39,20 @@ impl Request {
 /// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
-    /// To a Vote.
+    /// The response to a Vote request.
     Vote(VoteResponse),
-    /// To a BeginQuorumEpoch.
+    /// The response to a BeginQuorumEpoch request.
     BeginQuorumEpoch(EpochResponse),
-    /// To an EndQuorumEpoch.
+    /// The response to an EndQuorumEpoch request.
     EndQuorumEpoch(EpochResponse),
-    /// To a Fetch.
+    /// The response to a Fetch request.
     Fetch(FetchResponse),
-    /// To a FetchSnapshot.
+    /// The response to a FetchSnapshot request.
     FetchSnapshot(FetchSnapshotResponse),
 }
 
 impl Response {
-    /// The error of the response, whatever it responds.
+    /// Returns the error code of the response.
     #[must_use]
     pub fn error(&self) -> ErrorCode {
         match self {
@@ -64,27 +64,28 @@ impl Response {
     }
 }
 
-/// Vote (api key 52); `pre_vote` is KIP-996's.
+/// A request for a vote or a KIP-996 pre-vote (Vote, API key 52).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoteRequest {
-    /// The voter that is asked, if the sender named it.
+    /// The intended recipient, if the sender specified one.
     pub voter: Option<ReplicaKey>,
-    /// The sender's epoch: its current one for a pre-vote, the already raised one for a vote.
+    /// The sender's epoch. It is already incremented for a vote, but not for a pre-vote.
     pub epoch: Epoch,
-    /// Who asks.
+    /// The replica that requests the vote.
     pub replica: ReplicaKey,
-    /// The sender's log end offset and last epoch. Not range-checked yet: the core does it.
+    /// The sender's durable log end offset and last epoch. The receiving replica validates their
+    /// range.
     pub last: OffsetAndEpoch,
-    /// Only ask whether a vote would be granted; no state changes.
+    /// Whether this is a pre-vote, which only asks whether a vote would be granted.
     pub pre_vote: bool,
 }
 
-/// The leader as the sender of a response knows it.
+/// The current epoch and leader, as known to the sender of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderInfo {
     /// The sender's epoch.
     pub epoch: Epoch,
-    /// Leader of that epoch, if known.
+    /// The leader of the sender's epoch, if known.
     pub leader_id: Option<NodeId>,
     /// The leader's endpoint, if known.
     pub endpoint: Option<Endpoint>,
@@ -93,98 +94,107 @@ pub struct LeaderInfo {
 /// Response to Vote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoteResponse {
-    /// NONE, 42, 74, 104 or 125; 35 from a peer that does not know pre-votes.
+    /// The error code, such as `FENCED_LEADER_EPOCH` or `INVALID_VOTER_KEY`. A peer without
+    /// pre-vote support returns `UNSUPPORTED_VERSION`.
     pub error: ErrorCode,
-    /// Epoch and leader of the voter.
+    /// The epoch and leader known to the voter.
     pub leader: LeaderInfo,
     /// Whether the vote is granted.
     pub granted: bool,
 }
 
-/// BeginQuorumEpoch (api key 53).
+/// A leader's announcement of its epoch (BeginQuorumEpoch, API key 53).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BeginQuorumEpochRequest {
-    /// The voter it is meant for, if the sender named it.
+    /// The intended recipient, if the sender specified one.
     pub voter: Option<ReplicaKey>,
     /// The new leader.
     pub leader_id: NodeId,
-    /// Its epoch.
+    /// The leader's epoch.
     pub epoch: Epoch,
     /// The leader's endpoint on the default controller listener, if sent (v1).
     pub endpoint: Option<Endpoint>,
-    /// The processes behind the voter ids, as the leader knows them. Not part of Kafka's protocol.
+    /// The process that acts as each voter, according to the leader. Not part of Kafka's protocol.
     pub holders: Vec<Holder>,
 }
 
-/// EndQuorumEpoch (api key 54).
+/// A leader's announcement that it resigns (EndQuorumEpoch, API key 54).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndQuorumEpochRequest {
-    /// The leader that resigns; -1 from a candidate that gives up.
+    /// The id of the resigning leader, or -1 if a candidate is withdrawing.
     pub leader_id: NodeId,
-    /// Its epoch.
+    /// The epoch that is ending.
     pub epoch: Epoch,
-    /// Who should stand first, best first. Directory ids are undefined in v0.
+    /// The preferred successors, best first. Directory ids are undefined in v0.
     pub preferred_candidates: Vec<ReplicaKey>,
     /// The leader's endpoint, if sent.
     pub endpoint: Option<Endpoint>,
-    /// The leader's disk is slower than the others': it is not preferred for ten minutes.
+    /// Whether the leader resigns because of a slow disk. If so, it gets the lowest leader priority
+    /// for ten minutes.
     pub has_slow_disk: bool,
 }
 
 /// Response to BeginQuorumEpoch and EndQuorumEpoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EpochResponse {
-    /// NONE, 42, 74, 104 or 125.
+    /// The error code, such as `FENCED_LEADER_EPOCH` or `INVALID_VOTER_KEY`, or `NONE` on success.
     pub error: ErrorCode,
-    /// Epoch and leader of the responding node.
+    /// The epoch and leader known to the responding node.
     pub leader: LeaderInfo,
 }
 
-/// Fetch (api key 1) as a replica sends it.
+/// A replica's request for records (Fetch, API key 1).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRequest {
-    /// Who fetches; id -1 for an observer without an id.
+    /// The fetching replica. The id is -1 for an anonymous observer.
     pub replica: ReplicaKey,
     /// The sender's epoch.
     pub current_leader_epoch: Epoch,
-    /// The sender's log end offset, all of it flushed: the acknowledgement.
+    /// The end of the sender's flushed log. It acknowledges all earlier records.
     pub fetch_offset: Offset,
     /// Epoch of the sender's last record; 0 for an empty log.
     pub last_fetched_epoch: Epoch,
-    /// How long the response may be held, in ms. 0: respond at once. Negative: malformed.
+    /// How long the leader may wait for new records, in ms. 0 requests an immediate response, and
+    /// negative values are invalid.
     pub max_wait_ms: i32,
-    /// Upper bound for the records of the response; one whole batch is always sent.
+    /// The size limit for the records in the response. The first batch is sent whole even if it is
+    /// larger.
     pub max_bytes: i32,
-    /// The sender's high watermark: `None` if the request says nothing about it (before v18, or
-    /// i64::MAX), `Some(-1)` if the sender knows none.
+    /// The sender's high watermark, or -1 if it knows none. `None` if the request omits the field
+    /// (before v18, or `i64::MAX` on the wire).
     pub high_watermark: Option<Offset>,
-    /// The sender asks how far behind it is, as observers do. Not part of Kafka's protocol.
+    /// Whether the sender, typically an observer, asks for its replication lag. Not part of Kafka's
+    /// protocol.
     pub wants_lag: bool,
-    /// The session that this Fetch opens or goes on with; `None`: it stands alone, as all of
-    /// Kafka's do. Not part of Kafka's protocol.
+    /// The pipelining session that this Fetch opens or continues, or `None` for a standalone Fetch.
+    /// Not part of Kafka's protocol.
     pub session: Option<FetchSession>,
-    /// What is wrong with the disk of the sender. Not part of Kafka's protocol.
+    /// The sender's disk problems. Not part of Kafka's protocol.
     pub trouble: DiskTrouble,
-    /// The sender's clock and compaction. Not part of Kafka's protocol.
+    /// The sender's wall-clock time and compaction progress. Not part of Kafka's protocol.
     pub cleanup: Option<CleanupReport>,
-    /// Names the connection that it came on, for the leader alone: a replica sends a lone Fetch on
-    /// the connection of the one before only when it has the response to that. The sender says 0.
+    /// The receiver's id for the connection on which the request arrived. The sender sets it to 0.
+    ///
+    /// A second standalone Fetch on the same connection proves that the previous response was
+    /// received.
     pub connection: u64,
 }
 
-/// Fetches that follow each other without waiting for each other's responses. The leader remembers
-/// how far it has sent, and each Fetch says what is flushed.
+/// Identifies a sequence of pipelined Fetch requests, which are sent without waiting for earlier
+/// responses.
+///
+/// The leader tracks how far it has sent, and each Fetch reports how far the follower has flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchSession {
-    /// Chosen at random by the replica, not 0.
+    /// A random, non-zero session id chosen by the follower.
     pub id: i64,
-    /// Responses that the replica has had in this session. None: this Fetch opens it, and the
-    /// leader sends from its offset on, whatever it sent before.
+    /// The number of responses received in this session. 0 opens the session, and makes the leader
+    /// start at the fetch offset.
     pub answers: u64,
 }
 
 impl FetchSession {
-    /// Whether this Fetch opens the session.
+    /// Returns whether this Fetch opens the session.
     #[must_use]
     pub fn is_first(&self) -> bool {
         self.answers == 0
@@ -197,14 +207,15 @@ impl FetchSession {
 pub struct Lag {
     /// The leader's log end offset (exclusive), committed or not.
     pub leader_end: Offset,
-    /// How long ago the observer had everything that the leader had, in ms; `None`: never.
+    /// The time in ms since the observer was last caught up, or `None` if it never was.
     pub caught_up_ms_ago: Option<u64>,
 }
 
-/// Response to Fetch. The records, if any, travel beside it.
+/// A Fetch response, without the record data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchResponse {
-    /// NONE, 6, 8, 42, 74, 75 or 104.
+    /// The error code, such as `NOT_LEADER_OR_FOLLOWER` or `FENCED_LEADER_EPOCH`, or `NONE` on
+    /// success.
     pub error: ErrorCode,
     /// The leader's epoch and identity.
     pub leader: LeaderInfo,
@@ -212,35 +223,37 @@ pub struct FetchResponse {
     pub high_watermark: Option<Offset>,
     /// The leader's log start offset.
     pub log_start_offset: Offset,
-    /// The fetcher's log diverges: the leader's largest epoch not above the fetcher's, and where
-    /// that epoch ends.
+    /// Set if the fetcher's log diverges from the leader's. Holds the leader's largest epoch that
+    /// is not above the fetcher's, and that epoch's end offset.
     pub diverging: Option<OffsetAndEpoch>,
-    /// Records from here follow, up to what the log has and the request's bound. Set by the leader
-    /// for whoever attaches the bytes; `None` when no records go with the response.
+    /// The offset from which the driver must attach records, or `None` if the response carries
+    /// none.
     pub records_from: Option<Offset>,
-    /// What the leader has removed. Not part of Kafka's protocol.
+    /// The leader's retention and compaction progress. Not part of Kafka's protocol.
     pub cleanup: Option<CleanupProgress>,
-    /// To an observer that asked for it.
+    /// The observer's replication lag, if it asked for it.
     pub lag: Option<Lag>,
-    /// Within a session: where the leader goes on, which is the offset after the last record that
-    /// it has sent (exclusive end). `None` where there is none, or none any more.
+    /// The offset at which the next response of the pipelining session will start, or `None` if
+    /// there is no session.
     pub next_offset: Option<Offset>,
-    /// The replica must load this snapshot: the records that it lacks are gone.
+    /// The snapshot that the fetcher must load instead of fetching records, if any.
     pub snapshot: Option<OffsetAndEpoch>,
 }
 
-/// What a leader must know of a voter before it removes records by age.
+/// A voter's clock and compaction progress, which the leader needs before it deletes records by
+/// age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CleanupReport {
-    /// The sender's time of day, in ms since 1970.
+    /// The sender's wall-clock time, in ms since the Unix epoch.
     pub wall_ms: i64,
-    /// The sender serves no record that another one before this offset replaces.
+    /// The offset up to which the sender has compacted its log. It serves no record that is
+    /// superseded below this offset.
     pub compacted_end: Offset,
 }
 
 impl CleanupReport {
-    /// A report with these fields.
+    /// Creates a report from a wall-clock time and a compacted offset.
     #[must_use]
     pub fn new(wall_ms: i64, compacted_end: Offset) -> Self {
         Self {
@@ -250,20 +263,20 @@ impl CleanupReport {
     }
 }
 
-/// What a leader has removed, and what its followers may therefore remove.
+/// The leader's retention and compaction progress, which determines what its followers may delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CleanupProgress {
     /// The leader keeps no record before this offset.
     pub earliest: Offset,
-    /// The least [`CleanupReport::compacted_end`] of all voters.
+    /// The minimum [`CleanupReport::compacted_end`] over all voters.
     pub compacted_end: Offset,
     /// Tombstones before this offset have expired.
     pub tombstones_end: Offset,
 }
 
 impl CleanupProgress {
-    /// A progress with these fields.
+    /// Creates a progress value from its three offsets.
     #[must_use]
     pub fn new(earliest: Offset, compacted_end: Offset, tombstones_end: Offset) -> Self {
         Self {
@@ -274,47 +287,49 @@ impl CleanupProgress {
     }
 }
 
-/// FetchSnapshot (api key 59, KIP-630).
+/// A request for a chunk of a snapshot (FetchSnapshot, API key 59, KIP-630).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchSnapshotRequest {
-    /// Who asks.
+    /// The requesting replica.
     pub replica: ReplicaKey,
     /// The sender's epoch.
     pub current_leader_epoch: Epoch,
-    /// Which snapshot.
+    /// The end offset and epoch that identify the snapshot.
     pub id: OffsetAndEpoch,
-    /// First byte that is asked for.
+    /// The byte position in the snapshot at which the chunk starts.
     pub position: i64,
-    /// Upper bound for the bytes of the response.
+    /// The maximum size of the chunk, in bytes.
     pub max_bytes: i32,
-    /// Names the connection that it came on, as in [`FetchRequest::connection`].
+    /// The receiver's id for the connection on which the request arrived. See
+    /// [`FetchRequest::connection`].
     pub connection: u64,
 }
 
-/// Response to FetchSnapshot. The bytes travel beside it.
+/// A FetchSnapshot response, without the snapshot data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchSnapshotResponse {
-    /// NONE, 6, 74, 75, 98, 99 or 104.
+    /// The error code, such as `SNAPSHOT_NOT_FOUND` or `POSITION_OUT_OF_RANGE`, or `NONE` on
+    /// success.
     pub error: ErrorCode,
     /// The leader's epoch and identity.
     pub leader: LeaderInfo,
-    /// The snapshot that was asked for.
+    /// The end offset and epoch that identify the snapshot.
     pub id: OffsetAndEpoch,
-    /// Bytes of the whole snapshot.
+    /// The total size of the snapshot, in bytes.
     pub size: u64,
-    /// First byte of this piece.
+    /// The byte position in the snapshot at which this chunk starts.
     pub position: i64,
-    /// How many bytes came with the response. Whoever sends it says 0.
+    /// The size of the received chunk, in bytes. The sender sets it to 0.
     pub bytes: u64,
 }
 
-/// One record batch, as far as the core needs to know it.
+/// The offset range and epoch of a record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchMeta {
     /// Offset of the first record.
     pub base_offset: Offset,
     /// Offset after the last record (exclusive).
     pub end_offset: Offset,
-    /// partitionLeaderEpoch of the batch.
+    /// The leader epoch of the batch (`partitionLeaderEpoch`).
     pub epoch: Epoch,
 }

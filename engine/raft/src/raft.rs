@@ -1,22 +1,22 @@
-//! The state machine of one replica: its state and its inputs. What follows them is in `turn`.
+//! The state of a replica, its main inputs and its accessors.
 //!
-//! Nothing is decided here: each state, and each kind of message, has its own file.
+//! Inputs are only dispatched here. Each role and message type has its own module, and `settle` has
+//! the work that follows each input.
 
 use crate::config::{
     Appended, Config, EpochStart, Following, NotLeader, QuorumDescription, RequestFailure,
 };
-use crate::election::held::Election;
+use crate::election::failure_detector::Delays;
+use crate::election::persistence::Election;
 use crate::election::save_time::SaveTime;
-use crate::election::silence::Delays;
-use crate::handover::trouble::OffsetRange;
-use crate::identity::Identities;
-use crate::identity::founding::Founders;
+use crate::identity::bootstrap::Bootstrap;
 use crate::identity::history::History;
-use crate::identity::stamp::Rejected;
+use crate::identity::stamp::{Rejected, Stamp};
+use crate::identity::{Identities, Introduction};
 use crate::membership::addresses::Addresses;
 use crate::membership::discovery::Discovery;
 use crate::membership::formats::Formats;
-use crate::membership::voters::{Voters, VotersRecord};
+use crate::membership::voters::Voters;
 use crate::message::{LeaderInfo, Request};
 use crate::mutant::{Mutant, Mutation};
 use crate::output::{ElectionSeq, Generation, Outputs, RequestId, RequestToken, Role};
@@ -31,14 +31,15 @@ use crate::roles::leader::Leader;
 use crate::roles::prospective::Prospective;
 use crate::roles::resigned::Resigned;
 use crate::roles::unattached::Unattached;
+use crate::transfer::eligibility::Eligibility;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, VoterSet};
 use alloc::vec::Vec;
 
-/// Epochs from here on are refused: an election must be able to raise the epoch, and on the wire it
-/// is an int32. A peer that sends one is wrong or hostile, for nobody gets there by elections.
+/// The lowest epoch that is rejected, which leaves room to increment an epoch within an `i32`.
+/// Elections never get this far, so a peer that sends it is faulty or malicious.
 pub(crate) const EPOCH_LIMIT: Epoch = Epoch(i32::MAX - 1);
 
-/// What a replica is, and what it has only while it is that.
+/// The role of a replica, with the state specific to that role.
 #[derive(Debug)]
 #[repr(u8)] // a plain tag is quicker to test
 pub(crate) enum State {
@@ -63,85 +64,80 @@ impl State {
     }
 }
 
-/// How far a graceful shutdown has come.
+/// The progress of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shutdown {
     NotAsked,
-    /// A resigned leader waits for its successor.
+    /// Shutdown was requested, but the replica is still waiting, for example for a successor.
     Waiting,
     Complete,
 }
 
-/// One replica of the quorum: the protocol and nothing else.
+/// The Raft state machine of one replica.
 ///
-/// Each call takes what happened and the time, changes the state, and pushes what is to be done, in
-/// the order in which it is to be done. Nothing is durable until the disk has reported it.
+/// Each input method takes an event and the current time, updates the state, and pushes the actions
+/// that the caller must perform in order. Nothing is considered durable until the caller reports
+/// it.
 #[derive(Debug)]
 pub struct Raft {
     pub(crate) config: Config,
     pub(crate) rng: Rng,
     pub(crate) log: LogView,
-    /// Those on the disk, ascending.
+    /// The snapshots on disk, oldest first.
     pub(crate) snapshots: Vec<StoredSnapshot>,
-    /// A replica with a damaged snapshot has asked for one that reaches this offset.
+    /// The minimum end offset of a snapshot that a peer has requested to replace its damaged one.
     pub(crate) wanted_snapshot: Option<Offset>,
     pub(crate) voters: Voters,
-    /// Records of the Fetch response that is handled which name the voters.
-    pub(crate) fetched_voters: Vec<VotersRecord>,
     pub(crate) state: State,
-    /// Epoch, leader and vote, in memory and on disk, and the responses that wait for the disk.
+    /// The epoch, leader and vote, and the responses that wait for them to be persisted.
     pub(crate) election: Election,
-    /// Where to reach the leader: of followers, and of those that may go back to following.
+    /// The leader's address. It is kept during a pre-vote, because the replica may resume
+    /// following.
     pub(crate) leader_endpoint: Option<Endpoint>,
-    /// The highest high watermark ever known here (exclusive). What is committed stays so, whoever
-    /// leads; nothing below is ever cut.
+    /// The largest high watermark seen since startup, under any leader. The log is never truncated
+    /// below it.
     pub(crate) committed: Option<Offset>,
     pub(crate) requests: RequestManager,
-    /// Voters that cannot be counted on now: nobody listens at their address, or they led and fell
-    /// silent. Forgotten when there is a leader again.
+    /// The voters presumed down, because they refused a connection or went silent as leader. A
+    /// voter is removed when it responds. The list is cleared when this replica becomes leader or
+    /// follower, or resigns.
     pub(crate) gone: Vec<NodeId>,
-    /// Where voters are reached, if that is not where they are listed.
+    /// The voter addresses that differ from those in the voter set.
     pub(crate) addresses: Addresses,
     pub(crate) discovery: Discovery,
-    /// When this replica last had all that was committed, as its leader said.
+    /// The last time at which this replica's log reached the leader's high watermark.
     pub(crate) current_at: Option<Instant>,
-    /// A voter that does not know pre-votes, if there is one. Without them nobody stands early.
+    /// A voter that does not support pre-votes, if any. While there is one, this replica waits for
+    /// the full fetch timeout before an election, even if the leader appears dead.
     pub(crate) voter_without_pre_vote: Option<NodeId>,
-    /// Voters whose disk was too slow for a leader's, and until when they are not preferred.
-    pub(crate) demoted: Vec<(NodeId, Instant)>,
-    /// To whom this replica gave its leadership because it is preferred, until somebody leads.
-    pub(crate) heir: Option<NodeId>,
-    /// It asked for pre-votes in vain and follows its leader again; no Fetch got a response since.
-    pub(crate) was_sent_back: bool,
-    /// It has missed a majority as a leader or in a pre-vote, and has met no leader since.
+    /// Whether this replica abandoned a pre-vote in this epoch because the leader is alive, and has
+    /// had no successful Fetch since.
+    pub(crate) has_abandoned_pre_vote: bool,
+    /// Whether this replica failed to reach a majority, as leader or in a pre-vote, and has not
+    /// found a leader since.
     pub(crate) is_cut_off: bool,
-    /// The response to a Fetch of this replica that is arriving.
+    /// The transfer rate measurement for the Fetch response being received.
     pub(crate) arriving: Arrival,
-    /// `None`: only the fetch timeout ends the wait for a silent leader.
+    /// The leader's recent response delays, or `None` if fast failure detection is disabled.
     pub(crate) delays: Option<Delays>,
-    /// How long the disk takes to save a vote.
+    /// The estimated time to persist a vote.
     pub(crate) save_time: SaveTime,
     /// Elections lost since a leader was last known.
     pub(crate) lost_elections: u32,
     pub(crate) shutdown: Shutdown,
-    /// A flush failed: this replica acknowledges and appends nothing more, and never stands again.
+    /// Whether a flush has failed. If so, the replica no longer acknowledges, appends or starts
+    /// elections.
     pub(crate) has_storage_failed: bool,
-    /// The node can serve clients as a leader.
-    pub(crate) may_lead: bool,
-    pub(crate) founders: Founders,
-    /// There is no room for the log to go on: see `full_disk`.
-    pub(crate) is_disk_full: bool,
-    /// Records that cannot be read.
-    pub(crate) damaged: Option<OffsetRange>,
-    /// It has led since its disk was full, or records could not be read.
-    pub(crate) has_led_ailing: bool,
-    /// Which processes speak for the voters; `None`: only ids count.
+    pub(crate) eligibility: Eligibility,
+    pub(crate) bootstrap: Bootstrap,
+    /// The record of which process acts as each voter, or `None` if identity checks are disabled.
     pub(crate) identities: Option<Identities>,
     pub(crate) history: History,
     pub(crate) formats: Formats,
-    /// Processes with another history, or with a release that is too old.
+    /// The processes rejected because they belong to another quorum, run too old a release, or lead
+    /// without having all committed records.
     pub(crate) rejected: Vec<Rejected>,
-    /// Nothing, but for the simulator.
+    /// The bug injected by the simulator. Empty in production builds.
     #[cfg_attr(not(feature = "mutants"), allow(dead_code))]
     pub(crate) mutation: Mutation,
 }
@@ -152,19 +148,24 @@ impl Raft {
         now: Instant,
         token: RequestToken,
         request: &Request,
+        sender: Option<&Introduction>,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
         match request {
-            Request::Vote(request) => self.on_vote(now, token, request, out),
-            Request::BeginQuorumEpoch(request) => self.on_begin(now, token, request, out),
+            Request::Vote(request) => {
+                let sender_start = sender.map_or(0, |sender| sender.start);
+                self.on_vote(now, token, request, sender_start, stamp, out);
+            }
+            Request::BeginQuorumEpoch(request) => self.on_begin(now, token, request, stamp, out),
             Request::EndQuorumEpoch(request) => self.on_end(now, token, request, out),
-            Request::Fetch(request) => self.on_fetch(now, token, request, out),
+            Request::Fetch(request) => self.on_fetch(now, token, request, stamp, out),
             Request::FetchSnapshot(request) => self.on_fetch_snapshot(now, token, request, out),
         }
         self.settle(now, out);
     }
 
-    /// The connection of this request is gone: it needs no response any more.
+    /// Drops a pending incoming request because its connection has closed.
     pub fn forget_request(&mut self, token: RequestToken) {
         self.election.forget(token);
         if let State::Leader(leader) = &mut self.state
@@ -174,7 +175,8 @@ impl Raft {
         }
     }
 
-    /// No response will come to this request. Dropped unless `id` is outstanding to `from`.
+    /// Reports that an outgoing request failed. The report is ignored unless request `id` to `from`
+    /// is outstanding.
     pub fn on_request_failed(
         &mut self,
         now: Instant,
@@ -187,11 +189,11 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// The log is on stable storage up to `end_offset` (exclusive). Ignored if the log was
-    /// truncated since: `generation` is then an older one.
+    /// Reports that the log is durable up to `end_offset` (exclusive). The report is ignored if
+    /// `generation` predates a truncation.
     ///
     /// # Panics
-    /// If more is reported than was appended.
+    /// Panics if `end_offset` is beyond the log end.
     pub fn on_flushed(
         &mut self,
         now: Instant,
@@ -209,22 +211,22 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// The election state of `seq`, and of all before it, is on stable storage.
+    /// Reports that election state write `seq` and all earlier ones are durable.
     ///
     /// # Panics
-    /// If it was never asked for.
+    /// Panics if the write was never requested.
     pub fn on_election_persisted(&mut self, now: Instant, seq: ElectionSeq, out: &mut Outputs) {
         self.election.on_persisted(seq);
         self.save_time.on_saved(now, seq);
         self.settle(now, out);
     }
 
-    /// Fires what is due.
+    /// Fires the timers that have expired.
     pub fn on_tick(&mut self, now: Instant, out: &mut Outputs) {
         self.settle(now, out);
     }
 
-    /// When to call [`Raft::on_tick`] at the latest; may change with every call.
+    /// Returns the latest time at which [`Raft::on_tick`] must be called. Any input may change it.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([
@@ -236,30 +238,34 @@ impl Raft {
         ])
     }
 
-    /// Leader: assigns offsets to a batch of `record_count` records at the log end. Not durable,
-    /// not sent yet.
+    /// Assigns offsets at the end of the leader's log to a batch of `record_count` records. The
+    /// batch is not yet durable or replicated.
     ///
     /// # Errors
-    /// If this replica does not lead, its leadership is not durable yet, or its disk failed.
+    /// Fails if this replica is not a leader that is ready for appends, for example because its
+    /// election is not durable yet or its disk has failed.
+    ///
     /// # Panics
-    /// If `record_count` is 0.
+    /// Panics if `record_count` is 0.
     pub fn append(&mut self, now: Instant, record_count: u32) -> Result<Appended, NotLeader> {
         let appended = self.append_records(record_count)?;
         if let State::Leader(leader) = &mut self.state {
-            leader.race.on_append(now, appended.base_offset);
+            leader.transfers.on_append(now, appended.base_offset);
         }
         Ok(appended)
     }
 
-    /// Once per turn, after all its inputs: responds to parked Fetches for which there is news, and
-    /// sends the requests of new rounds.
+    /// Responds to parked Fetches that have new data, and sends pending leadership confirmation
+    /// requests. Call this once per event loop iteration, after all inputs.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
         self.respond_to_parked_with_news(now, out);
         self.ask_for_confirmation(now, out);
     }
 
-    /// A flush failed. From now on nothing is acknowledged or appended; a leader resigns and tells
-    /// the voters.
+    /// Reports that a flush failed. The replica stops acknowledging and appending, and a leader
+    /// resigns.
     pub fn on_storage_failed(&mut self, now: Instant, out: &mut Outputs) {
         self.has_storage_failed = true;
         if let State::Leader(_) = self.state {
@@ -268,9 +274,11 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// Shuts down gracefully; ends with [`ShutdownComplete`](crate::Output::ShutdownComplete). A
-    /// leader hands over first, which may take for ever: the caller bounds it. Nobody stands for
-    /// election after this.
+    /// Starts a graceful shutdown, which ends with
+    /// [`ShutdownComplete`](crate::Output::ShutdownComplete).
+    ///
+    /// A leader resigns and waits for a successor. That wait is unbounded, so the caller must apply
+    /// a timeout. The replica starts no further elections.
     pub fn shutdown(&mut self, now: Instant, out: &mut Outputs) {
         if self.shutdown == Shutdown::NotAsked {
             self.shutdown = Shutdown::Waiting;
@@ -283,31 +291,33 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// The state that the replica is in.
+    /// Returns the replica's current role.
     #[must_use]
     pub fn role(&self) -> Role {
         self.state.role()
     }
 
-    /// The latest epoch that this replica knows.
+    /// Returns the latest epoch that this replica has seen.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.election().epoch
     }
 
-    /// The leader of that epoch, if known. A resigned leader still names itself.
+    /// Returns the leader of the current epoch, if known. A resigned leader still returns its own
+    /// id.
     #[must_use]
     pub fn leader_id(&self) -> Option<NodeId> {
         self.election().leader_id
     }
 
-    /// Whether this voter reaches no majority. The others may have a leader that it cannot know.
+    /// Returns whether this voter cannot reach a majority. The others may have elected a leader
+    /// without its knowledge.
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
         self.is_cut_off
     }
 
-    /// Epoch and leader, with the leader's endpoint if known.
+    /// Returns the current epoch, and the leader's id and endpoint if known.
     #[must_use]
     pub fn leader_info(&self) -> LeaderInfo {
         let endpoint = match self.state {
@@ -322,8 +332,10 @@ impl Raft {
         }
     }
 
-    /// First offset that is not known to be committed (exclusive end). Unknown until some leader
-    /// has told; a leader's own is unknown until a record of its epoch is committed.
+    /// Returns the offset below which all records are known to be committed.
+    ///
+    /// Returns `None` until a leader has reported it or, on a leader, until a record of its own
+    /// epoch is committed.
     #[must_use]
     pub fn high_watermark(&self) -> Option<Offset> {
         match &self.state {
@@ -332,43 +344,43 @@ impl Raft {
         }
     }
 
-    /// First offset that is still in the log.
+    /// Returns the first offset in the log.
     #[must_use]
     pub fn log_start_offset(&self) -> Offset {
         self.log.start()
     }
 
-    /// End of what is appended (exclusive).
+    /// Returns the offset after the last appended record.
     #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log.end()
     }
 
-    /// End of what is on stable storage (exclusive).
+    /// Returns the offset after the last durable record.
     #[must_use]
     pub fn flushed_offset(&self) -> Offset {
         self.log.flushed()
     }
 
-    /// Epoch of the last record; 0 for an empty log.
+    /// Returns the epoch of the last record, or 0 if there has never been one.
     #[must_use]
     pub fn last_epoch(&self) -> Epoch {
         self.log.last_epoch()
     }
 
-    /// How often the log was truncated since the start.
+    /// Returns how many times the log was truncated or replaced since startup.
     #[must_use]
     pub fn generation(&self) -> Generation {
         self.log.generation()
     }
 
-    /// Epochs of the log, ascending.
+    /// Returns the start offset of each epoch in the log, ascending.
     #[must_use]
     pub fn epochs(&self) -> &[EpochStart] {
         self.log.epochs()
     }
 
-    /// Whether this replica is a voter.
+    /// Returns whether this replica is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         match self.is_mutant(Mutant::VotersCountLate) {
@@ -377,13 +389,13 @@ impl Raft {
         }
     }
 
-    /// The id of this replica.
+    /// Returns the node id of this replica.
     #[must_use]
     pub fn node_id(&self) -> NodeId {
         self.local_id()
     }
 
-    /// The voters that count: those of the log's newest record, else the configured ones.
+    /// Returns the current voter set: the newest one in the log, or else the configured one.
     #[must_use]
     pub fn voters(&self) -> &VoterSet {
         if self.is_mutant(Mutant::VotersCountLate) {
@@ -392,25 +404,26 @@ impl Raft {
         self.voters.current()
     }
 
-    /// The largest epoch of the log that is not above `epoch`, and where it ends.
+    /// Returns the largest epoch in the log that is not above `epoch`, and its end offset.
     #[must_use]
     pub fn end_offset_for_epoch(&self, epoch: Epoch) -> OffsetAndEpoch {
         self.log.end_offset_for_epoch(epoch)
     }
 
-    /// How long ago a follower had all that was committed, in ms. `None`: not since it was started.
+    /// Returns the time in ms since this follower last had all committed records, or `None` if it
+    /// has not caught up since startup.
     #[must_use]
     pub fn behind_ms(&self, now: Instant) -> Option<u64> {
         self.current_at.map(|at| now.ms_since(at))
     }
 
-    /// The quorum as this leader sees it; `None` unless leader.
+    /// Returns the status of the quorum, or `None` unless this replica is an established leader.
     #[must_use]
     pub fn describe(&self, now: Instant) -> Option<QuorumDescription> {
         self.describe_quorum(now)
     }
 
-    /// What voter `id` has acknowledged to this leader (exclusive end).
+    /// Returns the end offset that voter `id` has acknowledged to this leader.
     #[must_use]
     pub fn acknowledged_by(&self, id: NodeId) -> Option<Offset> {
         let State::Leader(leader) = &self.state else {
@@ -419,14 +432,16 @@ impl Raft {
         leader.voters.get(&id)?.end
     }
 
-    /// Whether this replica leads, and a majority has heard of it within its lease. An early
-    /// election does not wait for the lease, so this alone does not make a read current.
+    /// Returns whether this replica is the leader and holds a lease from a majority.
+    ///
+    /// This alone does not make a read linearizable, because followers that consider the leader
+    /// dead can elect another one before the lease expires.
     #[must_use]
     pub fn leads_for_sure(&self, now: Instant) -> bool {
         self.has_lease(now)
     }
 
-    /// How this follower stands to its leader; `None` unless follower.
+    /// Returns the replication status of this follower, or `None` in any other role.
     #[must_use]
     pub fn following(&self) -> Option<Following> {
         let State::Follower(follower) = &self.state else {
@@ -441,16 +456,17 @@ impl Raft {
         })
     }
 
-    /// Whom this replica voted for in its epoch, if anyone.
+    /// Returns the node that this replica voted for in the current epoch, if any.
     #[must_use]
     pub fn voted(&self) -> Option<NodeId> {
         self.election().voted.map(|key| key.id)
     }
 
-    /// Asserts what must hold between any two calls. Costs time linear in the log's epochs.
+    /// Checks the invariants that must hold between any two calls. Takes time linear in the number
+    /// of epochs in the log.
     ///
     /// # Panics
-    /// If it does not.
+    /// Panics if an invariant is violated.
     pub fn check_invariants(&self) {
         self.assert_invariants();
     }

@@ -1,4 +1,4 @@
-//! Paths and functions of release 0.2.0 that the code no longer uses.
+//! Functions that are kept for API compatibility with release 0.2.0.
 
 use crate::{
     BatchMeta, Config, ElectionState, Instant, Introduction, LogState, NodeId, Outputs, Raft,
@@ -40,7 +40,7 @@ impl Raft {
         request: &Request,
         out: &mut Outputs,
     ) {
-        self.dispatch_request(now, token, request, out);
+        self.dispatch_request(now, token, request, None, None, out);
     }
 
     pub fn on_request_from(
@@ -51,7 +51,7 @@ impl Raft {
         request: &Request,
         out: &mut Outputs,
     ) {
-        self.admit_request(now, token, sender, request, out);
+        self.admit_request(now, token, sender, request, None, out);
     }
 
     pub fn on_response(
@@ -76,6 +76,6 @@ impl Raft {
         voters: Vec<VotersRecord>,
         out: &mut Outputs,
     ) {
-        self.take_response(now, (from, id), response, batches, voters, out);
+        self.take_response(now, (from, id), response, batches, &voters, None, out);
     }
 }

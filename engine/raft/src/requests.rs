@@ -1,9 +1,8 @@
-//! One request at a time to each peer: whom we may ask now, whose response still counts, and how
-//! long to leave alone somebody who failed.
+//! Tracks outgoing requests: one in flight per peer, with timeouts and retry backoff.
 //!
-//! All of it is forgotten when the replica changes its state, so that a late response to what an
-//! earlier state asked is dropped (Kafka `RequestManager`). The pause after failures in a row is
-//! exponential with jitter (KIP-595 configuration, KIP-580), where Kafka's is constant.
+//! The state is reset on every role change, so that late responses to an earlier role's requests
+//! are dropped (Kafka `RequestManager`). The backoff is exponential with jitter (KIP-595
+//! configuration, KIP-580), whereas Kafka's is constant.
 
 use crate::config::Config;
 use crate::membership::discovery::is_probe;
@@ -12,7 +11,7 @@ use crate::output::RequestId;
 use crate::rng::Rng;
 use crate::types::{Instant, NodeId};
 
-/// What was asked.
+/// The type of an outgoing request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Vote,
@@ -20,7 +19,7 @@ pub(crate) enum RequestKind {
     EndQuorumEpoch,
     Fetch,
     FetchSnapshot,
-    /// See `discovery`.
+    /// A discovery probe, which is sent as a Fetch in epoch 0.
     Probe,
 }
 
@@ -44,19 +43,20 @@ struct Destination {
     failures: u32,
 }
 
-/// The outstanding requests and the pauses, per peer.
+/// The outstanding request and the retry backoff of each peer.
 #[derive(Debug)]
 pub(crate) struct RequestManager {
     request_timeout_ms: u64,
     retry_backoff_ms: u64,
     retry_backoff_max_ms: u64,
     next_id: u64,
-    /// Peers that were ever asked in this state; bounded by voters and bootstrap servers.
+    /// The peers contacted in the current role. Bounded by the number of voters, bootstrap servers
+    /// and probes.
     destinations: NodeMap<Destination>,
 }
 
-/// `base_ms` doubled with each failure after the first, at most `max_ms`, and a fifth more or less
-/// at random, so that peers which failed together do not come back together.
+/// Returns an exponential backoff that starts at `base_ms` and is capped at `max_ms`. It has 20 %
+/// jitter, so that peers which failed together do not retry together.
 pub(crate) fn backoff_ms(base_ms: u64, max_ms: u64, failures: u32, rng: &mut Rng) -> u64 {
     let doublings = failures.saturating_sub(1).min(32);
     let full = base_ms.saturating_mul(1 << doublings).min(max_ms);
@@ -75,7 +75,8 @@ impl RequestManager {
         }
     }
 
-    /// Forgets every outstanding request and every pause. Probes belong to no state.
+    /// Discards all outstanding requests and backoffs, except for discovery probes, which are
+    /// independent of the role.
     pub(crate) fn reset(&mut self) {
         self.destinations.retain(|peer, _| is_probe(*peer));
     }
@@ -87,7 +88,8 @@ impl RequestManager {
         }
     }
 
-    /// Whether a Fetch to anybody is outstanding.
+    /// Returns whether a Fetch to any peer is outstanding. Pipelined Fetches and discovery probes
+    /// do not count.
     pub(crate) fn is_fetching(&self) -> bool {
         self.destinations.values().any(|destination| {
             matches!(
@@ -100,20 +102,22 @@ impl RequestManager {
         })
     }
 
-    /// Whether any request but a probe is outstanding.
+    /// Returns whether any request other than a discovery probe or a pipelined Fetch is
+    /// outstanding.
     pub(crate) fn is_awaiting(&self) -> bool {
         let all = self.destinations.iter();
         let mut all = all.filter(|(peer, _)| !is_probe(**peer));
         all.any(|(_, destination)| matches!(destination.connection, Connection::Awaiting { .. }))
     }
 
-    /// Whether `peer` has not been of use since it was last asked, or ever.
+    /// Returns whether a request to `peer` has failed since the last success.
     pub(crate) fn has_failed(&self, peer: NodeId) -> bool {
         let destination = self.destinations.get(&peer);
         destination.is_some_and(|destination| destination.failures > 0)
     }
 
-    /// Forgets the Fetches in flight: their responses, should they still come, are of no use.
+    /// Abandons the outstanding Fetches, so that the records in their responses are ignored.
+    /// Pipelined Fetches and discovery probes are not affected.
     pub(crate) fn forget_fetches(&mut self) {
         for destination in self.destinations.values_mut() {
             if let Connection::Awaiting {
@@ -126,7 +130,7 @@ impl RequestManager {
         }
     }
 
-    /// Whether `peer` is left alone for a while after a failure.
+    /// Returns whether `peer` is in its retry backoff.
     pub(crate) fn is_backing_off(&self, peer: NodeId) -> bool {
         matches!(
             self.destinations.get(&peer),
@@ -137,10 +141,10 @@ impl RequestManager {
         )
     }
 
-    /// A request goes out to `peer`.
+    /// Registers a new request to `peer` and returns its id.
     ///
     /// # Panics
-    /// If the peer is not ready.
+    /// Panics if the peer has an outstanding request or is in its backoff.
     pub(crate) fn start(&mut self, now: Instant, peer: NodeId, kind: RequestKind) -> RequestId {
         assert!(self.is_ready(peer), "two requests at once to {peer}");
         let id = RequestId(self.next_id);
@@ -150,16 +154,15 @@ impl RequestManager {
         id
     }
 
-    /// Another Fetch goes out behind those of a session, which keeps account of them itself. Its
-    /// id, and when its response is overdue.
-    pub(crate) fn start_behind(&mut self, now: Instant) -> (RequestId, Instant) {
+    /// Allocates the id and deadline for a pipelined Fetch, which its session tracks separately.
+    pub(crate) fn start_pipelined(&mut self, now: Instant) -> (RequestId, Instant) {
         let id = RequestId(self.next_id);
         self.next_id += 1;
         (id, now.plus_ms(self.request_timeout_ms))
     }
 
-    /// The response to the Fetch from `peer` is still arriving: it may take as long again. False:
-    /// there is no such Fetch.
+    /// Restarts the timeout of a Fetch or FetchSnapshot whose response is still arriving. Returns
+    /// `false` if none is outstanding to `peer`.
     pub(crate) fn extend_fetch(&mut self, now: Instant, peer: NodeId) -> bool {
         let later = now.plus_ms(self.request_timeout_ms);
         match self
@@ -179,8 +182,8 @@ impl RequestManager {
         }
     }
 
-    /// A response came, or the news that none will. What was asked, or `None` if this request is
-    /// not outstanding (any more). The peer is ready then; say whether it succeeded or failed.
+    /// Completes request `id` and returns its type, or `None` if it is not outstanding. The caller
+    /// must then record success or failure.
     pub(crate) fn complete(&mut self, peer: NodeId, id: RequestId) -> Option<RequestKind> {
         let destination = self.destinations.get_mut(&peer)?;
         match destination.connection {
@@ -198,9 +201,9 @@ impl RequestManager {
         self.destination(peer).failures = 0;
     }
 
-    /// The connection to a leader broke. It is tried again at once, and if that breaks as well
-    /// after a millisecond or two: while a process dies its port may still take connections.
-    pub(crate) fn broke(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
+    /// Records a broken connection to the leader. The first retry is immediate and later ones back
+    /// off from about 2 ms, because a dying process may briefly keep accepting connections.
+    pub(crate) fn disconnected(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         let max_ms = self.retry_backoff_max_ms;
         let destination = self.destination(peer);
         destination.failures = destination.failures.saturating_add(1);
@@ -212,8 +215,8 @@ impl RequestManager {
         }
     }
 
-    /// Asks `peer` as soon as it is to be asked: it has shown that it is there.
-    pub(crate) fn end_pause(&mut self, peer: NodeId) {
+    /// Cancels the retry backoff of `peer`, so that it can be contacted immediately.
+    pub(crate) fn clear_backoff(&mut self, peer: NodeId) {
         if let Some(destination) = self.destinations.get_mut(&peer)
             && let Connection::BackingOff { .. } = destination.connection
         {
@@ -221,7 +224,7 @@ impl RequestManager {
         }
     }
 
-    /// Leaves `peer` alone for longer with each failure in a row.
+    /// Records a failed request and starts a backoff, which grows with each consecutive failure.
     pub(crate) fn failed(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         let (base, max) = (self.retry_backoff_ms, self.retry_backoff_max_ms);
         let destination = self.destination(peer);
@@ -233,13 +236,14 @@ impl RequestManager {
         };
     }
 
-    /// Leaves alone for the shortest pause a peer that responded in good order, but knew nothing.
-    pub(crate) fn knew_nothing(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
+    /// Starts the minimum backoff for a peer that responded correctly but could not name a new
+    /// leader.
+    pub(crate) fn back_off_briefly(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         self.destination(peer).failures = 0;
         self.failed(now, peer, rng);
     }
 
-    /// Counts what got no response in time as failed, and ends pauses that are over.
+    /// Fails the requests that have timed out, and ends expired backoffs.
     pub(crate) fn expire(&mut self, now: Instant, rng: &mut Rng) {
         let mut timed_out = None;
         for (&peer, destination) in self.destinations.iter_mut() {
@@ -253,12 +257,12 @@ impl RequestManager {
         }
         if let Some(peer) = timed_out {
             self.failed(now, peer, rng);
-            // Rare, and one peer fewer with each round.
+            // Timeouts are rare, and each recursion handles one peer.
             self.expire(now, rng);
         }
     }
 
-    /// When [`RequestManager::expire`] has something to do.
+    /// Returns the earliest time at which a request times out or a backoff ends.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let due = |destination: &Destination| match destination.connection {
             Connection::Ready => None,
@@ -301,7 +305,8 @@ mod tests {
         Instant::default().plus_ms(ms)
     }
 
-    /// Conformance 75, 303.
+    /// Conformance 75, 303. Checks that a response is accepted only once, and only if its peer and
+    /// id match the outstanding request.
     #[test]
     fn only_the_outstanding_request_is_answered() {
         let mut requests = manager();
@@ -314,7 +319,7 @@ mod tests {
         assert!(requests.is_ready(2));
     }
 
-    /// Conformance 76, 303.
+    /// Conformance 76, 303. Checks that a response is ignored after its request has timed out.
     #[test]
     fn late_answer_to_a_timed_out_request_is_ignored() {
         let (mut requests, mut rng) = (manager(), Rng::new(1));

@@ -1,11 +1,13 @@
-//! Responses to this replica's own requests, and requests that got none.
+//! Handles the responses to this replica's requests, and request failures.
 //!
-//! Every response, errors included, carries the epoch and leader that its sender knows; that is
-//! taken note of first (Kafka `KafkaRaftClient.maybeHandleCommonResponse`), and only a response of
-//! this epoch goes on to the state.
+//! Every response, including an error, carries the epoch and leader known to its sender. These are
+//! processed first (Kafka `KafkaRaftClient.maybeHandleCommonResponse`), and only a response of the
+//! current epoch reaches the role's handler.
 
 use crate::config::RequestFailure;
 use crate::error_code::ErrorCode;
+use crate::identity::stamp::Stamp;
+use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, EpochResponse, FetchResponse, LeaderInfo, Response, VoteResponse};
 use crate::output::{Outputs, RequestId};
 use crate::raft::{Raft, State};
@@ -20,6 +22,8 @@ impl Raft {
         id: RequestId,
         response: &Response,
         batches: &[BatchMeta],
+        voters: &[VotersRecord],
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
         let kind = self.requests.complete(from, id);
@@ -28,33 +32,33 @@ impl Raft {
             self.on_late_response(now, from, response);
             return;
         };
-        self.on_voter_there(from);
-        if !self.is_trusted(now, from, response, out) {
+        self.on_voter_reachable(from);
+        if !self.is_trusted(now, from, response, stamp, out) {
             self.requests.failed(now, from, &mut self.rng);
             return;
         }
         match (kind, response) {
             (RequestKind::Vote, Response::Vote(answer)) => {
-                self.on_vote_response(now, from, answer, out);
+                self.on_vote_response(now, from, answer, stamp, out);
             }
             (RequestKind::BeginQuorumEpoch, Response::BeginQuorumEpoch(answer)) => {
-                if self.is_acknowledged(now, from, answer, out) {
+                if self.is_acknowledged(now, from, answer, stamp, out) {
                     self.on_begin_acknowledged(from, id);
                 }
             }
             (RequestKind::EndQuorumEpoch, Response::EndQuorumEpoch(answer)) => {
-                if self.is_acknowledged(now, from, answer, out) {
+                if self.is_acknowledged(now, from, answer, stamp, out) {
                     self.on_end_acknowledged(from);
                 }
             }
             (RequestKind::Fetch, Response::Fetch(answer)) => {
-                self.on_fetch_response(now, from, answer, batches, out);
+                self.on_fetch_response(now, from, answer, batches, voters, stamp, out);
             }
             (RequestKind::Probe, Response::Fetch(answer)) => {
-                self.on_probe_response(now, from, answer.error, &answer.leader, out);
+                self.on_probe_response(now, from, answer.error, &answer.leader, stamp, out);
             }
             (RequestKind::FetchSnapshot, Response::FetchSnapshot(answer)) => {
-                if self.is_of_this_epoch(now, from, &answer.leader, out) {
+                if self.is_of_this_epoch(now, from, &answer.leader, stamp, out) {
                     self.on_snapshot_response(now, from, answer, out);
                 }
             }
@@ -65,9 +69,11 @@ impl Raft {
         }
     }
 
-    /// A response that nobody waits for any more changes nothing; but that the leader has responded
-    /// a Fetch is a sign of life all the same. The leader counts on that as soon as the next Fetch
-    /// comes on the same connection.
+    /// Handles a response to a request that is no longer outstanding.
+    ///
+    /// A late but successful Fetch response from the leader still restarts the fetch timer. When
+    /// the next Fetch arrives on that connection, the leader extends its lease on the assumption
+    /// that the timer was restarted.
     fn on_late_response(&mut self, now: Instant, from: NodeId, response: &Response) {
         let Response::Fetch(answer) = response else {
             return;
@@ -101,14 +107,14 @@ impl Raft {
         }
         let is_leader = self.leader_id() == Some(from);
         if is_leader && failure == RequestFailure::Disconnected {
-            // Whether it is still there is known soonest by trying.
-            self.requests.broke(now, from, &mut self.rng);
+            // Reconnecting is the fastest way to learn whether the leader is alive.
+            self.requests.disconnected(now, from, &mut self.rng);
             return;
         }
         self.requests.failed(now, from, &mut self.rng);
         match failure {
             RequestFailure::Refused => {
-                self.on_voter_gone(from);
+                self.on_voter_unreachable(from);
                 self.maybe_lose(now);
                 if is_leader {
                     self.on_leader_gone(now);
@@ -126,6 +132,7 @@ impl Raft {
         now: Instant,
         from: NodeId,
         response: &VoteResponse,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
         if response.error == ErrorCode::UNSUPPORTED_VERSION {
@@ -133,18 +140,18 @@ impl Raft {
             self.on_pre_vote_unsupported(now, from, out);
             return;
         }
-        if !self.is_of_this_epoch(now, from, &response.leader, out) {
+        if !self.is_of_this_epoch(now, from, &response.leader, stamp, out) {
             return;
         }
         if !response.error.is_none() {
             self.requests.failed(now, from, &mut self.rng);
             return;
         }
-        let granted = response.granted && self.takes_founding_vote(from);
+        let granted = response.granted && self.accept_bootstrap_vote(from, stamp);
         match self.state {
             State::Prospective(_) => self.on_pre_vote(now, from, granted, out),
             State::Candidate(_) => self.count_vote(now, from, granted, out),
-            // Every change of state forgets the requests of the one before.
+            // Every role change discards the outstanding requests.
             _ => unreachable!("a vote without a request"),
         }
     }
@@ -154,9 +161,10 @@ impl Raft {
         now: Instant,
         from: NodeId,
         response: &EpochResponse,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) -> bool {
-        if !self.is_of_this_epoch(now, from, &response.leader, out) {
+        if !self.is_of_this_epoch(now, from, &response.leader, stamp, out) {
             return false;
         }
         if !response.error.is_none() {
@@ -171,45 +179,50 @@ impl Raft {
         from: NodeId,
         response: &FetchResponse,
         batches: &[BatchMeta],
+        voters: &[VotersRecord],
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
-        if !self.is_of_this_epoch(now, from, &response.leader, out) {
+        if !self.is_of_this_epoch(now, from, &response.leader, stamp, out) {
             return;
         }
         match self.state {
-            State::Follower(_) => self.take_fetch_response(now, from, response, batches, out),
+            State::Follower(_) => {
+                self.take_fetch_response(now, from, response, batches, voters, stamp, out)
+            }
             // The search for a leader found none yet.
-            _ => self.requests.knew_nothing(now, from, &mut self.rng),
+            _ => self.requests.back_off_briefly(now, from, &mut self.rng),
         }
     }
 
-    /// Takes note of what the sender of a response knows. False: that decided everything, or the
-    /// response is of no use.
+    /// Applies the epoch and leader from a response. Returns `false` if the response needs no
+    /// further handling, because it caused a role change or is stale or invalid.
     pub(crate) fn is_of_this_epoch(
         &mut self,
         now: Instant,
         from: NodeId,
         info: &LeaderInfo,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) -> bool {
-        if info.epoch > self.epoch() && self.is_in_reach(info.epoch) {
+        if info.epoch > self.epoch() && self.is_plausible_epoch(info.epoch) {
             self.enter_newer_epoch(now, from, info, out);
             return false;
         }
         if info.epoch != self.epoch() {
             if info.epoch > self.epoch() {
-                self.refuse_leap(from, out);
+                self.report_implausible_epoch(from, out);
             }
-            self.review_lag(from, info.epoch, out);
+            self.check_peer_epoch_lag(from, info.epoch, stamp, out);
             self.requests.failed(now, from, &mut self.rng);
             return false;
         }
         match (info.leader_id.filter(|id| *id >= 0), self.leader_id()) {
             (None, _) => true,
             (Some(leader_id), known) if known.is_some_and(|known| known != leader_id) => {
-                self.useless("a second leader in one epoch", now, from, out)
+                self.reject_response("a second leader in one epoch", now, from, out)
             }
-            (Some(leader_id), None) if leader_id == self.local_id() => self.useless(
+            (Some(leader_id), None) if leader_id == self.local_id() => self.reject_response(
                 "a response names this node as the leader of an epoch that it did not win",
                 now,
                 from,
@@ -219,7 +232,7 @@ impl Raft {
         }
     }
 
-    fn useless(
+    fn reject_response(
         &mut self,
         what: &'static str,
         now: Instant,
@@ -231,7 +244,7 @@ impl Raft {
         false
     }
 
-    /// Follows the leader of this epoch that `info` names, unless that is no news.
+    /// Starts following the leader in `info` if this replica has none. Returns whether it did.
     fn follows_now(&mut self, now: Instant, info: &LeaderInfo, out: &mut Outputs) -> bool {
         let is_news = self.leader_id().is_none() || matches!(self.state, State::Unattached(_));
         let Some(leader_id) = info.leader_id.filter(|_| is_news) else {

@@ -1,7 +1,7 @@
-//! What each state asks of others, made at the moment when it may leave.
+//! Builds the outgoing requests of each role, after every input.
 //!
-//! Run after every input. Nothing is sent while the election is not durable, nor a second request
-//! to a peer that has not responded the first. A Fetch says what is flushed, never more.
+//! Nothing is sent until the election state is durable. Apart from pipelined Fetches, each peer has
+//! at most one request in flight. A Fetch never acknowledges more than is flushed.
 
 use crate::message::{
     BeginQuorumEpochRequest, EndQuorumEpochRequest, FetchRequest, FetchSession, Request,
@@ -44,13 +44,13 @@ impl Raft {
         out.push(Output::Send { to, id, request });
     }
 
-    /// Asks the voters whose response is out. A pre-vote that was refused is asked for again.
+    /// Sends Vote requests to the voters that have not responded, and retries refused pre-votes.
     ///
-    /// What is said of the log must outlive a crash: a candidate that is restarted goes on in its
-    /// epoch, and those that voted for it before do not compare the logs again. Kafka flushes
-    /// before it goes on, and need not tell the two apart.
+    /// The advertised log position must survive a crash, because voters do not compare logs again
+    /// after granting a vote. So the flushed position is sent. Kafka flushes first, and needs no
+    /// such distinction.
     fn ask_for_votes(&mut self, now: Instant, out: &mut Outputs) {
-        if !self.may_stand() {
+        if !self.may_campaign() {
             self.announce_withdrawal(now, out);
             return;
         }
@@ -80,8 +80,8 @@ impl Raft {
         let State::Candidate(candidate) = &mut self.state else {
             return;
         };
-        let untold = core::mem::take(&mut candidate.untold);
-        for voter in self.ready_voters(&untold) {
+        let unnotified = core::mem::take(&mut candidate.unnotified);
+        for voter in self.ready_voters(&unnotified) {
             let request = Request::EndQuorumEpoch(EndQuorumEpochRequest {
                 leader_id: -1,
                 epoch: self.epoch(),
@@ -93,27 +93,27 @@ impl Raft {
         }
     }
 
-    /// Tells the voters that do not fetch (KIP-595, BeginQuorumEpoch), and those that have not
-    /// stored which processes the other voters are.
+    /// Sends BeginQuorumEpoch (KIP-595) to the voters that are not fetching. Also sends it to those
+    /// that have not persisted the leader's latest table of which process acts as each voter.
     fn announce_leadership(&mut self, now: Instant, out: &mut Outputs) {
         let State::Leader(leader) = &self.state else {
             return;
         };
         let version = self.holders_version();
-        let is_asked = |voter: &Progress| voter.is_silent || voter.told < version;
+        let is_asked = |voter: &Progress| voter.is_silent || voter.stored_holders_version < version;
         if !leader.voters.values().any(is_asked) {
             return;
         }
         let asked = leader.voters.iter().filter(|(_, voter)| is_asked(voter));
         let asked: Vec<NodeId> = asked.map(|(id, _)| *id).collect();
         for voter in self.ready_voters(&asked) {
-            self.on_telling(voter.id, version);
+            self.on_holders_sent(voter.id, version);
             let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
                 voter: self.voter_key(voter.id),
                 leader_id: self.local_id(),
                 epoch: self.epoch(),
                 endpoint: Some(self.own_address().clone()),
-                holders: self.told_holders(),
+                holders: self.announced_holders(),
             });
             self.send(now, voter, RequestKind::BeginQuorumEpoch, request, out);
         }
@@ -143,9 +143,11 @@ impl Raft {
         ready.filter_map(|id| self.voter_peer(*id)).collect()
     }
 
-    /// Fetches once the log is flushed, and with one Fetch at a time, so that no response brings
-    /// records again. A leader that fails is left alone for a while, and others are asked whether
-    /// there is a new one.
+    /// Sends the follower's next Fetch or FetchSnapshot.
+    ///
+    /// Without pipelining, one Fetch is sent at a time and only when the log is flushed, so no
+    /// records arrive twice. During a backoff from the leader, other peers are asked for a new
+    /// leader.
     fn fetch_from_leader(&mut self, now: Instant, out: &mut Outputs) {
         if !self.log.is_flushed() && !self.is_pipelining() && self.may_wait() {
             return;
@@ -168,8 +170,8 @@ impl Raft {
             self.look_for_leader(now, out);
         } else if self.requests.is_ready(id) {
             self.requests.forget_fetches();
-            if let Some(question) = self.question_for_snapshot() {
-                self.send_fetch(now, leader, question, None, out);
+            if let Some(position) = self.snapshot_probe_position() {
+                self.send_fetch(now, leader, position, None, out);
                 return;
             }
             let session = match self.may_wait() {
@@ -180,8 +182,8 @@ impl Raft {
         }
     }
 
-    /// Asks one peer at random, one at a time; its error names the leader (KIP-595, "observers";
-    /// Kafka discovers by Fetch).
+    /// Searches for the leader by sending a Fetch to one random peer at a time, whose error
+    /// response names the leader (KIP-595, "observers").
     fn look_for_leader(&mut self, now: Instant, out: &mut Outputs) {
         if self.requests.is_fetching() || self.has_storage_failed {
             return;
@@ -197,8 +199,8 @@ impl Raft {
         }
     }
 
-    /// The bootstrap servers; when each of them was asked in vain, the configured voters as well
-    /// (KIP-595, discovery of the quorum; Kafka asks only the ones or the others).
+    /// Returns the peers to ask for the leader: the bootstrap servers and, once those have all
+    /// failed, the voters too (KIP-595, quorum discovery). Kafka uses only one of the two lists.
     fn peers_that_may_know(&self) -> Vec<Peer> {
         let is_other = |peer: &&Peer| peer.endpoint != self.config.local_endpoint;
         let servers = self.config.bootstrap.iter().filter(is_other);
@@ -235,8 +237,8 @@ impl Raft {
         self.send(now, to, RequestKind::Fetch, request, out);
     }
 
-    /// Sends the leader another Fetch of a session. Its id, and when its response is overdue.
-    pub(crate) fn send_behind(
+    /// Sends a pipelined Fetch to the leader, and returns its id and deadline.
+    pub(crate) fn send_pipelined(
         &mut self,
         now: Instant,
         session: FetchSession,
@@ -246,7 +248,7 @@ impl Raft {
         else {
             unreachable!("a follower without a leader");
         };
-        let sent = self.requests.start_behind(now);
+        let sent = self.requests.start_pipelined(now);
         out.push(Output::Send {
             to: Peer {
                 id: leader_id,

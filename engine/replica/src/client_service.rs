@@ -1,8 +1,13 @@
-//! Responds to clients: appends that wait for their commit, reads of committed records, and
-//! questions about the quorum.
+//! Serves Kafka client requests: appends, reads, consumer groups and administration.
 //!
-//! Runs on the raft loop, beside the replica. An append gets a response after its commit and never
-//! before; a reader sees committed records and nothing else, whatever replica id it claims.
+//! The service runs on the raft loop together with the replica, and performs no I/O. Its driver
+//! (the node or the simulator) passes in decoded requests and events, and sends the responses that
+//! the service produces. A request that cannot be answered at once is parked in the component that
+//! handles it, until a commit, a disk read, a worker's result or a timeout completes it.
+//! `waiting.rs` lists these components.
+//!
+//! Two invariants hold. An append is acknowledged only after it is committed. A reader sees only
+//! committed records, whatever replica id it claims.
 
 mod access_changes;
 mod access_feed;
@@ -48,7 +53,7 @@ pub use crate::work::response::{Answer, Lane, Reply};
 use broker::Broker;
 pub use broker::{NodeDescription, ServiceOptions};
 use bytes::Bytes;
-use context::{Context, Requester, Waits};
+use context::{Context, PendingRequests, Requester};
 pub use producer_ids::ProducerIds;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId, Origin};
 use quorate_net::peers::directory::Directory;
@@ -60,7 +65,7 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use waiting::Waiting;
 
-/// Serves clients.
+/// Handles client requests for one replica, and tracks those that await a response.
 pub struct ClientService {
     pub(crate) broker: Broker,
     producer_ids: ProducerIds,
@@ -68,7 +73,7 @@ pub struct ClientService {
 }
 
 impl ClientService {
-    /// A service for the log of `identity`.
+    /// Creates a service for the node and log described by `identity`.
     #[doc(hidden)]
     #[must_use]
     pub fn start(
@@ -84,17 +89,18 @@ impl ClientService {
         }
     }
 
-    /// Says how much memory there is for responses with records. Until then there is no bound.
+    /// Sets the memory budget for responses that carry records. The default is unlimited.
     pub fn set_room(&mut self, room: AnswerRoom) {
         self.waiting.readers.room = room;
     }
 
-    /// Checks the lease of a leader. Call it before readers get their responses.
+    /// Re-evaluates the leader's lease and an observer's lag. Call this before responding to reads.
     pub fn look_who_leads(&mut self, now: Now, replica: &Replica) {
         self.broker.check_lease(now, replica);
     }
 
-    /// Passes the log's users and rules to the guard. Call it before clients can connect.
+    /// Passes the users and ACL rules in the log to access control. Call this before accepting
+    /// client connections.
     #[doc(hidden)]
     pub fn follow_access(&mut self, now: Now, replica: &mut Replica) {
         let mut none = Vec::new();
@@ -103,47 +109,48 @@ impl ClientService {
         self.broker.follow_access(now, replica);
     }
 
-    /// Where clients find the nodes.
+    /// Returns the directory of the nodes' client endpoints.
     pub fn directory_mut(&mut self) -> &mut Directory {
         &mut self.broker.directory
     }
 
-    /// This node has taken the cluster id of its quorum.
+    /// Replaces the node's identity after it has adopted its quorum's cluster id.
     #[doc(hidden)]
     pub fn set_identity(&mut self, identity: Arc<Identity>) {
         self.broker.identity = identity;
     }
 
-    /// From now on appends get NOT_LEADER_OR_FOLLOWER: this node is about to leave.
+    /// Rejects all further appends with `NOT_LEADER_OR_FOLLOWER`, in preparation for shutdown.
     pub fn refuse_appends(&mut self) {
         self.broker.refuses_appends = true;
     }
 
-    /// Whether appends wait for their commit.
+    /// Returns whether any appends are waiting to be committed.
     #[must_use]
     pub fn has_uncommitted(&self) -> bool {
         self.waiting.appends.has_uncommitted()
     }
 
-    /// Appends that wait for their commit, or for a leader.
+    /// Returns the number of appends that are waiting to be committed or for a leader to be
+    /// elected.
     #[must_use]
     pub fn waiting_appends(&self) -> usize {
         self.waiting.appends.len()
     }
 
-    /// Fetches that wait for records or for the disk.
+    /// Returns the number of fetches that are waiting for new records or for a disk read.
     #[must_use]
     pub fn waiting_fetches(&self) -> usize {
         self.waiting.readers.len()
     }
 
-    /// When [`Self::on_tick`] has something to do next.
+    /// Returns when [`Self::on_tick`] should next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([self.waiting.deadline(), self.broker.access.deadline()])
     }
 
-    /// The deadlines that a Produce or a Fetch can set.
+    /// Returns the earliest deadline among pending Produce and Fetch requests.
     pub(crate) fn deadline_of_records(&self) -> Option<Instant> {
         Instant::earliest([
             self.waiting.appends.deadline(),
@@ -151,8 +158,8 @@ impl ClientService {
         ])
     }
 
-    pub(crate) fn needs_each_turn(&self) -> bool {
-        self.waiting.needs_each_turn()
+    pub(crate) fn needs_polling(&self) -> bool {
+        self.waiting.needs_polling()
     }
 
     fn parts<'a>(
@@ -173,7 +180,7 @@ impl ClientService {
         )
     }
 
-    /// A request came in. Its response goes into `responses`, now or later.
+    /// Handles a client request. The response is added to `responses` by this call or a later one.
     pub fn on_request(
         &mut self,
         now: Now,
@@ -190,7 +197,8 @@ impl ClientService {
         self.waiting.readers.recycle(replica, response);
     }
 
-    /// A Produce or Fetch stays in its place if it need not wait as a whole.
+    /// Handles a request by reference. Produce and Fetch requests are moved out of `request` only
+    /// if they have to be queued.
     pub(crate) fn take_request(
         &mut self,
         now: Now,
@@ -211,7 +219,7 @@ impl ClientService {
             _ if cx.is_outdated(requester) => cx.hang_up(requester),
             request if confirmations::is_needed(cx, request) => {
                 waiting.confirmations.take(cx, requester, request.take());
-                // An only voter is its own majority.
+                // A sole voter confirms its leadership immediately.
                 serve_confirmed(cx, waiting);
             }
             ApiRequest::Fetch(request) => waiting.readers.fetch(cx, requester, request),
@@ -222,11 +230,11 @@ impl ClientService {
         }
     }
 
-    /// The high watermark rose to here: appends below it get their responses, readers get what is
-    /// new.
+    /// Handles an advance of the high watermark: acknowledges committed appends and sends the new
+    /// records to waiting readers.
     ///
-    /// That counts also if this node led when it rose and has resigned since, as every leader does
-    /// that hands over: what it took is committed.
+    /// This also applies if the node has resigned since the advance, as happens in a leadership
+    /// transfer, because the appends are committed regardless.
     pub fn on_commit(
         &mut self,
         now: Now,
@@ -244,7 +252,7 @@ impl ClientService {
         waiting.changes.retry(cx);
     }
 
-    /// A read of the disk is done.
+    /// Passes the result of a disk read to the request that is waiting for it.
     pub fn on_read(
         &mut self,
         now: Now,
@@ -262,13 +270,14 @@ impl ClientService {
         waiting.readers.on_read(cx, id, records);
     }
 
-    /// The next check for the thread that does them, while it has not too many.
+    /// Returns the next validation or filter job for a worker thread, unless too many are in
+    /// flight.
     pub fn next_check(&mut self) -> Option<BatchCheck> {
         let waiting = &mut self.waiting;
         (waiting.appends.next_check()).or_else(|| waiting.readers.next_filter())
     }
 
-    /// A check is done: its request is served, and those in line behind it.
+    /// Handles a worker's result, resuming its request and any requests queued behind it.
     pub fn on_checked(
         &mut self,
         now: Now,
@@ -278,20 +287,22 @@ impl ClientService {
     ) {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         match checked.result {
-            CheckResult::Request(request, verdicts) => waiting
-                .appends
-                .on_checked(cx, checked.id, request, &verdicts),
+            CheckResult::Request(request, validation) => {
+                waiting
+                    .appends
+                    .on_checked(cx, checked.id, request, &validation)
+            }
             CheckResult::Keys(header, keys) => cx.replica.on_keys_hashed(checked.id, &header, keys),
             CheckResult::Filter(filtered) => waiting.readers.on_filtered(cx, checked.id, filtered),
         }
     }
 
-    /// The next request for the leader.
+    /// Returns the next request to forward to the leader.
     pub fn next_forward(&mut self) -> Option<Forward> {
         self.waiting.forwards.next()
     }
 
-    /// The leader has responded, or not.
+    /// Completes a forwarded request. `response` is `None` if the leader did not respond.
     pub fn on_forwarded(
         &mut self,
         id: u64,
@@ -301,14 +312,13 @@ impl ClientService {
         responses.extend(self.waiting.forwards.on_response(id, response));
     }
 
-    /// This node does not lead any more: waiting clients are told to look for the leader.
+    /// Fails the pending requests that need a leader, so that their clients look for the new one.
     pub fn on_leadership_lost(&mut self, replica: &mut Replica, responses: &mut Vec<Answer>) {
         self.waiting
             .on_leadership_lost(&self.broker, replica, responses);
     }
 
-    /// Connections of this lane are gone, so their requests are dropped. What is appended stays
-    /// appended.
+    /// Drops the pending requests of closed connections. Records already appended stay in the log.
     pub fn forget(&mut self, lane: Lane, gone: &[ConnectionId]) {
         if !gone.is_empty() {
             self.waiting
@@ -316,12 +326,12 @@ impl ClientService {
         }
     }
 
-    /// Responds to the requests that have waited long enough.
+    /// Advances pending requests, and responds to those that have completed or timed out.
     pub fn on_tick(&mut self, now: Now, replica: &mut Replica, responses: &mut Vec<Answer>) {
         self.follow_access(now, replica);
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         waiting.appends.serve_held(cx);
-        // What was committed in this turn is not late.
+        // Appends that were committed in this iteration must not time out.
         if let Some(high_watermark) = cx.replica.raft().high_watermark()
             && cx.replica.raft().role() == Role::Leader
         {
@@ -346,7 +356,7 @@ fn serve_confirmed(cx: &mut Context, waiting: &mut Waiting) {
     }
 }
 
-/// Responds to a request at once, or passes it to the part in which it waits.
+/// Responds to a request immediately, or dispatches it to the component that handles it.
 #[inline(never)]
 fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request: ApiRequest) {
     let (now, broker, origin) = (cx.now, cx.broker, requester.origin);
@@ -419,14 +429,14 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         | ApiRequest::CreatePartitions(_)
         | ApiRequest::AlterConfigs(_)
         | ApiRequest::ElectLeaders(_) => broker.refuse_unsupported(requester, request),
-        // A node with a state machine has served these before.
+        // On a node with a state machine, these requests never get here.
         ApiRequest::Propose(_) | ApiRequest::AskState(_) | ApiRequest::FetchState(_) => requester
             .refusal(
                 &request,
                 ErrorCode::INVALID_REQUEST,
                 "the node has no state machine",
             ),
-        // On a node with users or rules, the guard has responded before.
+        // On a node with users or ACL rules, access control has already responded.
         ApiRequest::DescribeAcls(_) | ApiRequest::DescribeUserScramCredentials(_) => {
             answer_without_security(&request)
         }

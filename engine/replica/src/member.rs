@@ -1,12 +1,18 @@
-//! One member of the quorum without I/O: its replica, the service for its clients, and its
-//! shutdown.
+//! One member of the quorum: its replica, its client service and its shutdown sequence.
 //!
-//! The node, the simulator and the fuzzer drive it in turns. A turn takes any number of inputs, in
-//! any order. Then the driver calls [`Member::finish_turn`] and carries out every
-//! [`Member::next_work`]. Requests and responses of peers and results of reads concern only the
-//! replica, so they go to [`Member::replica`] directly.
+//! The driver runs the member in loop iterations, which method names call turns. In each iteration
+//! it passes in any number of inputs in any order, calls [`Member::finish_turn`], and executes
+//! everything that [`Member::next_work`] returns. Peer messages and disk read results concern only
+//! the replica, so they go directly to [`Member::replica`].
+//!
+//! A member stops by passing through these stages:
+//!
+//! ```text
+//! graceful:  Running -> Draining -> Leaving -> Lingering -> Closing -> Done
+//! failure:   any stage -> Failed -> Done
+//! ```
 
-mod turns;
+mod iterations;
 
 use crate::client_service::{Answer, BatchChecked, ClientService, Lane, Reply};
 use crate::now::Now;
@@ -21,57 +27,59 @@ use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 use std::io;
 
-/// How long a leader that shuts down waits for the commit of its appends.
+/// How long a stopping leader waits for its pending appends to be committed.
 const DRAIN_MS: u64 = 500;
-/// How long it waits for a successor.
+/// How long a stopping leader waits for another voter to take over.
 const SUCCESSOR_MS: u64 = 5_000;
-/// How long the last responses may take to leave.
+/// Time allowed for sending the last responses during shutdown.
 const LINGER_MS: u64 = 50;
-/// How long a member whose disk failed tells the other voters that it resigns.
-const FAREWELL_MS: u64 = 300;
+/// Time allowed for a failed member to notify the other voters that it resigns.
+const RESIGN_MS: u64 = 300;
 
-/// The steps of a member from its start to its end.
+/// The lifecycle stage of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Serves clients and peers.
+    /// Serving clients and peers.
     Running,
-    /// Takes no new appends and waits for the commit of the others.
+    /// Rejecting new appends while waiting for pending ones to be committed.
     Draining,
-    /// Hands the leadership over.
+    /// Transferring leadership to another voter.
     Leaving,
-    /// Lets the last responses leave.
+    /// Waiting briefly for the last responses to be sent.
     Lingering,
-    /// Waits until the log is sealed.
+    /// Waiting for the log writer to seal and close the log.
     Closing,
-    /// Its disk failed. Tells the other voters so.
+    /// Resigning after a disk failure or another fatal error.
     Failed,
-    /// Over.
+    /// Fully stopped.
     Done,
 }
 
 /// One member of the quorum.
 pub struct Member {
-    /// The replica.
+    /// The member's Raft state and log.
     pub replica: Replica,
-    /// Serves clients. Their requests go through [`Member::on_client_request`].
+    /// The client service. Pass requests to it through [`Member::on_client_request`].
     pub service: ClientService,
     stage: Stage,
-    /// When the stage is over at the latest.
+    /// The deadline for the current shutdown stage.
     stage_ends: Option<Instant>,
-    /// The newest version of the holders of voter ids that the driver was told to store.
+    /// The latest version of the voter identity table (which process holds each voter id) that the
+    /// driver was asked to store.
     holders_version: u64,
-    /// The disk was full: not before then.
+    /// When to retry storing the voter identity table after the disk was full.
     store_holders_at: Option<Instant>,
-    /// The newest responses of the service, and those that are being handed out.
+    /// Client responses that the service has produced and the driver has not started to collect.
     responses: Vec<Answer>,
     leaving: VecDeque<Answer>,
     tasks: VecDeque<Work>,
-    /// The next step of a shutdown may be due.
-    is_turn_over: bool,
-    turns: turns::Turns,
+    /// Whether an iteration has just ended during shutdown, so that the stage may need to advance.
+    is_iteration_over: bool,
+    iterations: iterations::Iterations,
 }
 
-/// The next item of `queue`. If it is empty, it trades its memory for the `waiting` items.
+/// Pops the next item from `queue`. An empty queue is first refilled by swapping buffers with
+/// `waiting`.
 fn next<T>(queue: &mut VecDeque<T>, waiting: &mut Vec<T>) -> Option<T> {
     if queue.is_empty() && !waiting.is_empty() {
         let empty = Vec::from(std::mem::take(queue));
@@ -81,7 +89,7 @@ fn next<T>(queue: &mut VecDeque<T>, waiting: &mut Vec<T>) -> Option<T> {
 }
 
 impl Member {
-    /// A running member.
+    /// Creates a member in the [`Stage::Running`] stage.
     #[must_use]
     pub fn new(replica: Replica, service: ClientService) -> Self {
         Self {
@@ -95,18 +103,18 @@ impl Member {
             responses: Vec::new(),
             leaving: VecDeque::new(),
             tasks: VecDeque::new(),
-            is_turn_over: false,
-            turns: turns::Turns::default(),
+            is_iteration_over: false,
+            iterations: iterations::Iterations::default(),
         }
     }
 
-    /// The step that this member is at.
+    /// Returns the member's lifecycle stage.
     #[must_use]
     pub fn stage(&self) -> Stage {
         self.stage
     }
 
-    /// When to finish a turn at the latest, even without input.
+    /// Returns when [`Self::finish_turn`] must next be called, even if no input arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([
@@ -117,12 +125,12 @@ impl Member {
         ])
     }
 
-    /// Whether [`Self::next_work`] may have something.
+    /// Returns whether [`Self::next_work`] may have work to return.
     #[doc(hidden)]
     #[inline]
     #[must_use]
     pub fn has_work(&self) -> bool {
-        self.is_turn_over
+        self.is_iteration_over
             || self.replica.emitted.len()
                 + self.tasks.len()
                 + self.leaving.len()
@@ -130,8 +138,10 @@ impl Member {
                 > 0
     }
 
-    /// Hands over all work of the replica, to be carried out in its place. Each item must pass
-    /// [`Self::on_emitted`]. That is [`Self::next_work`] without its moves.
+    /// Swaps the replica's pending output into `empty`, and returns whether there was any.
+    ///
+    /// This avoids the per-item moves of [`Self::next_work`]. The caller must pass each item to
+    /// [`Self::on_emitted`].
     #[doc(hidden)]
     #[inline]
     pub fn swap_emitted(&mut self, empty: &mut VecDeque<Emitted>) -> bool {
@@ -142,7 +152,8 @@ impl Member {
         has_some
     }
 
-    /// The same for the responses, if they are next.
+    /// Swaps the pending client responses into `empty`, unless other work must come first. Returns
+    /// whether it did.
     #[doc(hidden)]
     #[inline]
     pub fn swap_responses(&mut self, empty: &mut Vec<Answer>) -> bool {
@@ -154,7 +165,7 @@ impl Member {
         are_next
     }
 
-    /// Takes the memory of a response that has left, for the next one.
+    /// Reclaims the buffers of a sent Fetch response for reuse.
     #[doc(hidden)]
     #[inline]
     pub fn recycle(&mut self, answer: &mut Answer) {
@@ -163,8 +174,8 @@ impl Member {
         }
     }
 
-    /// The next thing to do, until there is nothing more. May be called in the middle of a turn, so
-    /// that responses leave early.
+    /// Returns the next work item for the driver. It may be called in the middle of an iteration to
+    /// send responses early.
     #[doc(hidden)]
     #[inline(never)]
     pub fn next_work(&mut self, now: Now) -> Option<Work> {
@@ -176,10 +187,11 @@ impl Member {
                 }
             } else if let Some(task) = self.tasks.pop_front() {
                 return Some(task);
-            // After the reports of commits: metrics and checkers know them before clients do.
+            // Responses come after commit reports, so metrics and checkers see a commit before
+            // clients do.
             } else if let Some(response) = next(&mut self.leaving, &mut self.responses) {
                 return Some(Work::Answer(response));
-            } else if std::mem::take(&mut self.is_turn_over) {
+            } else if std::mem::take(&mut self.is_iteration_over) {
                 self.advance_stage(now);
             } else {
                 return None;
@@ -187,7 +199,7 @@ impl Member {
         }
     }
 
-    /// A client's request came in.
+    /// Handles a client request.
     pub fn on_client_request(
         &mut self,
         now: Now,
@@ -198,7 +210,7 @@ impl Member {
         self.serve_client(now, lane, origin, &mut request);
     }
 
-    /// The same for a caller that uses the request's memory again.
+    /// Handles a client request by reference, so that the caller can reuse its buffers.
     #[doc(hidden)]
     pub fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
         self.replica.is_routine &= matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
@@ -212,18 +224,18 @@ impl Member {
             .take_request(now, replica, lane, origin, request, responses);
     }
 
-    /// The batches of a request are checked.
+    /// Handles the result of a batch validation, hashing or filter job.
     pub fn on_checked(&mut self, now: Now, checked: BatchChecked) {
         let (replica, responses) = (&mut self.replica, &mut self.responses);
         self.service.on_checked(now, replica, checked, responses);
     }
 
-    /// The leader has responded to a request that was passed on, or not.
+    /// Completes a forwarded request. `response` is `None` if the leader did not respond.
     pub fn on_forwarded(&mut self, id: u64, response: Option<ApiResponse>) {
         self.service.on_forwarded(id, response, &mut self.responses);
     }
 
-    /// The log writer reports.
+    /// Handles an event from the log writer.
     pub fn on_log_event(&mut self, now: Now, event: &LogEvent) {
         if *event == LogEvent::Closed {
             self.enter(Stage::Done, None);
@@ -231,10 +243,11 @@ impl Member {
         self.replica.on_log_event(now, event);
     }
 
-    /// The quorum-state file holds election `seq`, or could not be written.
+    /// Handles the result of writing election state `seq` to the quorum-state file.
     ///
     /// # Errors
-    /// The error, unless the disk is full: this member has failed.
+    /// Returns the I/O error and fails the member. A full disk is not an error, because the write
+    /// is retried.
     pub fn on_election_persisted(
         &mut self,
         now: Now,
@@ -249,10 +262,11 @@ impl Member {
         Ok(())
     }
 
-    /// The holders of voter ids are stored in this version, or could not be.
+    /// Handles the result of storing `version` of the voter identity table, which records the
+    /// process that holds each voter id.
     ///
     /// # Errors
-    /// As [`Self::on_election_persisted`].
+    /// See [`Self::on_election_persisted`].
     pub fn on_holders_stored(
         &mut self,
         now: Now,
@@ -268,10 +282,10 @@ impl Member {
         Ok(())
     }
 
-    /// The write of [`Replica::next_history_write`] has ended.
+    /// Handles the result of the write requested by [`Replica::next_history_write`].
     ///
     /// # Errors
-    /// As [`Self::on_election_persisted`].
+    /// See [`Self::on_election_persisted`].
     #[doc(hidden)]
     pub fn on_history_written(&mut self, now: Now, result: io::Result<()>) -> io::Result<()> {
         let is_stored = self.is_stored(now, result)?;
@@ -279,7 +293,8 @@ impl Member {
         Ok(())
     }
 
-    /// Whether a state file was written. If the disk is full, it is written again later.
+    /// Classifies the result of a state file write. `Ok(false)` means that the disk is full and the
+    /// write must be retried. Any other error fails the member.
     fn is_stored(&mut self, now: Now, result: io::Result<()>) -> io::Result<bool> {
         match result {
             Ok(()) => Ok(true),
@@ -298,17 +313,17 @@ impl Member {
         }
     }
 
-    /// The disk failed, or this member must end for another reason. It acknowledges nothing any
-    /// more, and a leader resigns.
+    /// Stops the member after a disk failure or another fatal error. It acknowledges nothing
+    /// further, and resigns if it is the leader.
     pub fn fail(&mut self, now: Now) {
         if !matches!(self.stage, Stage::Failed | Stage::Done) {
-            self.enter(Stage::Failed, Some(now.instant.plus_ms(FAREWELL_MS)));
+            self.enter(Stage::Failed, Some(now.instant.plus_ms(RESIGN_MS)));
             self.service.refuse_appends();
             self.replica.on_storage_failed(now);
         }
     }
 
-    /// Begins the graceful shutdown, unless it has begun.
+    /// Starts a graceful shutdown. Does nothing if the member is already stopping.
     pub fn stop(&mut self, now: Now) {
         if self.stage == Stage::Running {
             tracing::info!("shutting down");
@@ -317,8 +332,8 @@ impl Member {
         }
     }
 
-    /// Shuts down without waiting for commits or a successor. The last responses still leave, and
-    /// the log is sealed.
+    /// Shuts down without waiting for commits or a successor. The last responses are still sent,
+    /// and the log is sealed.
     pub fn stop_at_once(&mut self, now: Now) {
         if !matches!(
             self.stage,
@@ -334,8 +349,8 @@ impl Member {
         self.linger(now);
     }
 
-    /// Ends a turn: fires due timers and responds to waiting Fetches. The last work of the turn
-    /// is that of the next step of a shutdown, if that is due.
+    /// Ends a loop iteration by firing due timers and responding to waiting fetches. A shutdown
+    /// advances to its next stage only after the resulting work is drained.
     #[inline(never)]
     pub fn finish_turn(&mut self, now: Now) {
         self.service.look_who_leads(now, &self.replica);
@@ -356,10 +371,11 @@ impl Member {
             self.tasks.push_back(Work::Check(check));
         }
         self.store_holders(now);
-        self.is_turn_over = self.stage != Stage::Running;
+        self.is_iteration_over = self.stage != Stage::Running;
     }
 
-    /// Tells the service what concerns it.
+    /// Notifies the client service of a commit, role change or read result that the replica
+    /// emitted.
     #[doc(hidden)]
     #[inline]
     pub fn on_emitted(&mut self, now: Now, emitted: &mut Emitted) {
@@ -382,7 +398,7 @@ impl Member {
         }
     }
 
-    /// Has the holders of voter ids stored whenever they change.
+    /// Asks the driver to store the voter identity table if it has changed.
     fn store_holders(&mut self, now: Now) {
         let raft = self.replica.raft();
         let version = raft.holders_version();

@@ -1,8 +1,22 @@
-//! The replica: the raft core with its log bookkeeping, still without any I/O.
+//! The replica, which combines the Raft core with the contents of the log.
 //!
-//! Turns the core's outputs into work that carries bytes: batches to write, responses with their
-//! records. The raft loop carries the work out on a ring; the simulator carries out the very
-//! same work on a simulated disk and network. It reads no clock and touches no file.
+//! The Raft core deals only in offsets and epochs. The replica turns its outputs into work that
+//! carries data, such as batches to write and responses with records. The raft loop executes that
+//! work with real I/O, and the simulator executes it on a simulated disk and network.
+//!
+//! ```text
+//! peer messages, log events, --> Replica <--> Raft core
+//! read results, time                |
+//!                                   +--> work: send, append, read, snapshot, repair
+//! ```
+//!
+//! Recent batches are served from an in-memory tail, and older ones are located through the segment
+//! index. The core and the tail run ahead of the log writer, while the index mirrors the files.
+//! Each truncation starts a new log generation, and segments are read only when the index has
+//! reached the core's generation.
+//!
+//! The replica also maintains the state derived from the log, and schedules snapshots, retention
+//! and repair.
 
 mod access_records;
 mod catch_up;
@@ -83,8 +97,8 @@ pub use space::SnapshotFailures;
 use std::collections::VecDeque;
 pub use voters::voters_record;
 
-/// The error for a reader whose records cannot be read. Kafka's replicas ask again
-/// after any of these; a consumer's application may see an exception for the first.
+/// Maps a read error to a Kafka error code. Kafka replicas retry after either code, but a consumer
+/// may raise an exception for `CORRUPT_MESSAGE`.
 fn error_code_of(error: &ReadError) -> ErrorCode {
     match error {
         ReadError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
@@ -92,7 +106,7 @@ fn error_code_of(error: &ReadError) -> ErrorCode {
     }
 }
 
-/// The end (exclusive) of the whole batches at the beginning of `bytes`.
+/// Returns the end offset (exclusive) of the last complete batch in `bytes`.
 pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
     let mut end = None;
     while let Ok(header) = BatchHeader::parse(bytes)
@@ -104,7 +118,7 @@ pub(crate) fn end_of_batches(mut bytes: &[u8]) -> Option<Offset> {
     end
 }
 
-/// The replica of one log.
+/// A replica of the log: the Raft core, the in-memory tail, the segment index and derived state.
 pub struct Replica {
     raft: Raft,
     outputs: Outputs,
@@ -128,18 +142,22 @@ pub struct Replica {
     group_records_end: Offset,
     times: times::Times,
     first_conditions: Option<ConditionSettings>,
-    /// Records that a read has just failed to give; the core is told at the end of the turn.
+    /// Records that a read just found to be damaged. They are reported to the Raft core at the end
+    /// of the iteration.
     unreadable: Option<OffsetRange>,
-    /// Since the last full turn, only records have moved (`member/turns.rs`).
+    /// Whether only replication traffic has occurred since the last full iteration, so that the
+    /// fast path may be used.
     pub(crate) is_routine: bool,
-    /// Many parts wait for the commit of a control batch.
+    /// The end offset of the last control batch. Iterations are full until it is committed, because
+    /// many components wait for that.
     control_end: Offset,
-    /// The users and rules after each new record of them, until the client service takes them.
+    /// The access tables after each new user or ACL record, queued for the client service.
     pub(crate) access_versions: Vec<access_records::AccessVersion>,
 }
 
 impl Replica {
-    /// A replica around a started core. `outputs`: what the core's start asked for.
+    /// Creates a replica from a new Raft core and a recovered log. `outputs` holds what the core
+    /// emitted during its construction.
     #[doc(hidden)]
     #[must_use]
     pub fn start(
@@ -189,7 +207,7 @@ impl Replica {
             access_versions: Vec::new(),
         };
         replica.raft.know_wall_clock(now.instant, now.wall_ms);
-        replica.carry_out(now);
+        replica.process_outputs(now);
         let derived = &mut replica.derived;
         derived.voters.listener = options.listener;
         derived.voters.cluster_id = derived.voters.cluster_id.take().or(options.cluster_id);
@@ -200,58 +218,61 @@ impl Replica {
         if let Some(snapshot) = snapshot {
             replica.start_with_snapshot(snapshot);
         }
-        replica.obey_condition_settings();
+        replica.apply_condition_settings();
         replica
     }
 
-    /// What the log says up to its end; `None` while that is being made anew after a truncation.
+    /// Returns the state derived from the whole log, or `None` while it is being rebuilt after a
+    /// truncation.
     #[doc(hidden)]
     #[must_use]
     pub fn derived_state(&self) -> Option<&DerivedState> {
         self.derived.replay.current()
     }
 
-    /// The same for a clean stop.
+    /// Returns a copy of the derived state at the end of the log, to be stored on a clean shutdown.
     pub(crate) fn state_at_end(&self) -> Option<StateAt> {
         Some(self.derived_state()?.snapshot(self.raft.log_end_offset()))
     }
 
-    /// The core, for questions.
+    /// Returns a read-only reference to the Raft core.
     #[must_use]
     pub fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// Bytes that are appended and not flushed: above a bound, senders have to wait.
+    /// Returns the number of bytes appended but not yet flushed. The driver uses it for
+    /// backpressure.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
         self.tail.unflushed_bytes()
     }
 
-    /// An empty list for the records of a response.
+    /// Returns an empty vector for a response's records, reusing an allocation if possible.
     pub(crate) fn spare_records(&mut self) -> Vec<Bytes> {
         self.tail.take_spare()
     }
 
-    /// Takes back the list of a response's records, for the next response.
+    /// Reclaims a response's record vector for reuse.
     #[doc(hidden)]
     pub fn recycle(&mut self, records: Vec<Bytes>) {
         self.tail.recycle(records);
     }
 
-    /// When [`Self::on_tick`] or [`Self::finish_turn`] has something to do next.
+    /// Returns when [`Self::on_tick`] or [`Self::finish_turn`] should next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        Instant::earliest([self.raft.next_deadline(), self.deadline_beside_core()])
+        Instant::earliest([self.raft.next_deadline(), self.background_deadline()])
     }
 
-    /// Says that this turn has other input than messages of peers and clients, and flushes.
+    /// Forces a full iteration. Call this after any input other than peer messages, client requests
+    /// and flushes.
     #[doc(hidden)]
     pub fn needs_full_turn(&mut self) {
         self.is_routine = false;
     }
 
-    pub(crate) fn deadline_beside_core(&self) -> Option<Instant> {
+    pub(crate) fn background_deadline(&self) -> Option<Instant> {
         Instant::earliest([
             self.election_deadline(),
             self.catch_up.next_deadline(),
@@ -264,50 +285,50 @@ impl Replica {
         ])
     }
 
-    /// See [`Raft::begin_round`].
+    /// Starts a leadership confirmation round. See [`Raft::begin_round`].
     #[doc(hidden)]
     pub fn begin_round(&mut self, now: Now) -> Option<Round> {
         self.raft.begin_round(now.instant)
     }
 
-    /// See [`Raft::on_round_trip`].
+    /// Records a measured round-trip time. See [`Raft::on_round_trip`].
     pub fn on_round_trip(&mut self, round_trip_us: u64) {
         self.raft.on_round_trip(round_trip_us);
     }
 
-    /// The directory of the log.
+    /// Returns the directory that contains the log.
     #[doc(hidden)]
     #[must_use]
     pub fn log_dir(&self) -> &std::path::Path {
         self.index.dir()
     }
 
-    /// The process that responds for `peer` introduced itself.
+    /// Records the identity of the process that answered a connection to `peer`.
     pub fn on_introduced(&mut self, now: Now, peer: NodeId, process: &Introduction) {
         self.raft.on_introduced(now.instant, peer, process);
     }
 
-    /// A process that introduced itself closed its connection.
+    /// Notifies the Raft core that the peer process `sender` has closed its connection.
     pub fn on_sender_left(&mut self, now: Now, sender: &Introduction) {
         self.raft.on_sender_left(now.instant, sender);
     }
 
-    /// The processes behind the voter ids are stored in this version.
+    /// Notifies the Raft core that `version` of the voter identity table is durable.
     pub fn on_holders_stored(&mut self, version: u64) {
         self.raft.on_holders_stored(version);
     }
 
-    /// The connection of a parked request is gone.
+    /// Drops a pending peer request whose connection has closed.
     pub fn forget_request(&mut self, token: RequestToken) {
         self.raft.forget_request(token);
         self.reads.forget(token);
         self.catch_up.retain(|(id, _)| self.reads.is_pending(*id));
     }
 
-    /// A peer has responded, with `stamp`. `records` are those behind a Fetch response.
+    /// Handles a peer's response. `records` is the payload of a Fetch or FetchSnapshot response.
     ///
-    /// The first broken batch and all after it are ignored, as if they had not arrived, and that is
-    /// reported. If the first batch of all is broken, the response counts as an error.
+    /// The first corrupt batch and all later ones are reported and ignored. If the very first batch
+    /// is corrupt, the whole response is treated as an error.
     #[doc(hidden)]
     pub fn on_stamped_response(
         &mut self,
@@ -333,7 +354,7 @@ impl Replica {
                 Vec::new(),
                 out,
             );
-            return self.carry_out(now);
+            return self.process_outputs(now);
         }
         self.fetched.clear();
         self.metas.clear();
@@ -374,22 +395,22 @@ impl Replica {
         let (metas, out) = (&self.metas, &mut self.outputs);
         self.raft
             .on_stamped_response(now.instant, request, stamp, response, metas, voters, out);
-        self.carry_out(now);
+        self.process_outputs(now);
         self.fetched.clear();
     }
 
-    /// A part of a response has arrived.
+    /// Notifies the Raft core that part of a response from a peer has arrived.
     pub fn on_response_arriving(&mut self, now: Now, from: NodeId, bytes: usize) {
         self.raft.on_response_arriving(now.instant, from, bytes);
     }
 
-    /// A part of the responses on this connection has reached the peer.
+    /// Notifies the Raft core that part of a response on `connection` has reached the peer.
     pub fn on_response_leaving(&mut self, now: Now, connection: u64, bytes: usize) {
         self.raft
             .on_response_leaving(now.instant, connection, bytes);
     }
 
-    /// A request could not be delivered or got no response.
+    /// Handles a peer request that could not be delivered or got no response.
     pub fn on_request_failed(
         &mut self,
         now: Now,
@@ -399,10 +420,10 @@ impl Replica {
     ) {
         self.raft
             .on_request_failed(now.instant, from, id, failure, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// The log writer reports.
+    /// Handles an event from the log writer.
     pub fn on_log_event(&mut self, now: Now, event: &LogEvent) {
         self.is_routine &= matches!(event, LogEvent::Flushed(_));
         let (generation, end_offset) = match event {
@@ -415,13 +436,17 @@ impl Replica {
                 self.index.on_event(event);
                 return self.on_trimmed(now, *start);
             }
-            LogEvent::Replaced { generation, at } => (*generation, at.offset),
+            LogEvent::Replaced { generation, at } => {
+                self.snapshots.forget_trim();
+                (*generation, at.offset)
+            }
             LogEvent::DiskFull => return self.on_disk_room(now, false),
             LogEvent::DiskHasRoom => return self.on_disk_room(now, true),
             LogEvent::Closed => return,
         };
-        // The index mirrors the writer's files, event by event. The core and the tail are ahead of
-        // the writer: for them, a report of an older generation speaks of bytes already cut off.
+        // The index mirrors the writer's files, so it needs every event. The core and the tail run
+        // ahead of the writer, and an event from an older generation may refer to data they have
+        // truncated.
         self.index.on_event(event);
         if generation != self.raft.generation() {
             return;
@@ -429,14 +454,14 @@ impl Replica {
         self.tail.on_flushed(end_offset);
         self.raft
             .on_flushed(now.instant, generation, end_offset, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// The quorum-state file holds election `seq` now.
+    /// Notifies the Raft core that election state `seq` is durable in the quorum-state file.
     pub fn on_election_persisted(&mut self, now: Now, seq: ElectionSeq) {
         self.raft
             .on_election_persisted(now.instant, seq, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
     /// Fires the timers that are due.
@@ -445,27 +470,27 @@ impl Replica {
         self.begin_held_reads(now.instant);
         self.raft.know_wall_clock(now.instant, now.wall_ms);
         self.raft.on_tick(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// Ends a turn: responds to parked Fetches that have news, and goes on with what was begun.
+    /// Ends a loop iteration by responding to parked fetches and advancing background work.
     pub fn finish_turn(&mut self, now: Now) {
         if let Some(range) = self.unreadable.take() {
             self.note_damage(now, range);
             self.raft
                 .on_log_damaged(now.instant, range, &mut self.outputs);
-            self.carry_out(now);
+            self.process_outputs(now);
         }
-        self.finish_founding(now);
+        self.finish_bootstrap(now);
         self.respond_to_parked(now);
         self.follow_log(now);
         self.follow_keys(now);
         self.tick_cleanup(now);
         match self.raft.gap() {
-            Gap::Settled => self.care_for_snapshots(now),
-            Gap::Open | Gap::Agreed => self.care_for_gap(now),
+            Gap::Settled => self.maintain_snapshots(now),
+            Gap::Open | Gap::Agreed => self.advance_gap_copy(now),
         }
-        self.care_for_damage(now);
+        self.scrub_and_repair(now);
         self.remove_abandoned_download();
         let has_joined = self.raft.role() == Role::Leader
             || self.raft.following().is_some_and(|own| own.has_fetched);
@@ -474,7 +499,7 @@ impl Replica {
     }
 
     #[inline]
-    pub(crate) fn finish_short_turn(&mut self, now: Now) {
+    pub(crate) fn finish_short_iteration(&mut self, now: Now) {
         if self.raft.role() == Role::Leader {
             self.respond_to_parked(now);
         }
@@ -490,25 +515,27 @@ impl Replica {
             if self.outputs.is_empty() {
                 break;
             }
-            // Of a session the next Fetch may take what did not fit into this response.
-            self.carry_out(now);
+            // The next Fetch of a session may pick up the records that did not fit in this
+            // response.
+            self.process_outputs(now);
         }
     }
 
-    /// The disk failed: nothing is acknowledged any more, a leader resigns.
+    /// Handles a disk failure. The replica acknowledges nothing further, and resigns if it is the
+    /// leader.
     pub fn on_storage_failed(&mut self, now: Now) {
         self.raft.on_storage_failed(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
     /// Begins the graceful shutdown.
     pub fn shutdown(&mut self, now: Now) {
         self.raft.shutdown(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// Whether the files are what the core believes they are. While a cut is being carried out they
-    /// still hold records that are gone.
+    /// Returns whether the segment files match the Raft core's view of the log. They do not while a
+    /// truncation is in progress.
     fn may_read_disk(&self) -> bool {
         self.index.generation() == self.raft.generation()
     }
@@ -529,7 +556,7 @@ impl Replica {
         self.reads.begin(self.raft.generation(), read)
     }
 
-    /// Lets the derived state follow the log, a step at a time.
+    /// Advances the rebuild of the derived state by one step, starting a disk read if needed.
     fn follow_log(&mut self, now: Now) {
         let (start, end) = (self.raft.log_start_offset(), self.raft.log_end_offset());
         if let Some(next) = self.derived.replay.step(now, &self.tail, start, end)

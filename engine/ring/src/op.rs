@@ -14,14 +14,14 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::Arc;
 use std::{io, ptr};
 
-/// Bytes of one send. The kernel copies them, and on loopback hands them over as well, while the
-/// caller of the ring waits: a mebibyte would hold up everything else for half a millisecond.
+/// Maximum size of one send. The kernel copies the data, and on loopback delivers it, during
+/// submission, so 1 MiB would stall the loop for half a millisecond.
 const SEND_BYTES_MAX: usize = 64 * 1024;
 
 /// Linux moves at most this many bytes in one call (MAX_RW_COUNT for 4 KiB pages).
 const TRANSFER_BYTES_MAX: usize = 0x7fff_f000;
 
-/// An operation and everything that must live until it ends.
+/// An I/O operation and the resources that must stay alive until it completes.
 #[repr(u8)] // a plain tag is quicker to test
 pub(crate) enum Op {
     Accept {
@@ -30,9 +30,9 @@ pub(crate) enum Op {
     Connect {
         socket: Arc<OwnedFd>,
         address: SocketAddr,
-        /// The same in the kernel's form, once io_uring needs it.
+        /// The address as a C `sockaddr`, created when io_uring needs it.
         raw: Option<Box<SockAddr>>,
-        /// Whether the kernel was asked already, by the engine with threads.
+        /// Whether the thread engine has already called `connect`.
         begun: bool,
     },
     Recv {
@@ -43,9 +43,9 @@ pub(crate) enum Op {
         socket: Arc<OwnedFd>,
         buf: Vec<u8>,
         from: usize,
-        /// Bytes taken so far. io_uring keeps count itself and leaves it at 0.
+        /// Bytes sent so far by the thread engine. Always 0 on io_uring.
         sent: usize,
-        /// Nobody waits to hear that it is done.
+        /// Whether immediate success should be reported without waking the loop.
         quiet: bool,
     },
     SendParts {
@@ -66,29 +66,29 @@ pub(crate) enum Op {
         position: u64,
         buf: AlignedBuf,
     },
-    /// Internal: the read that a wake-up completes.
+    /// The internal eventfd read that a wake-up completes.
     Wake {
         state: Arc<WakeState>,
     },
-    /// Internal: ends the ring's sleep at a time.
+    /// An internal timeout that ends the ring's sleep.
     Timer {
         after: Box<types::Timespec>,
     },
-    /// Internal: cancels the operation whose entry carries `key`.
+    /// An internal request to cancel the operation identified by `key`.
     Cancel {
         key: u64,
     },
 }
 
-/// By what numbers a ring knows an operation's buffer and file, where it was told of them.
+/// The registered buffer and file indexes that an operation can use, if any.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct FixedIndexes {
     pub(crate) buffer: Option<u16>,
     pub(crate) file: Option<u32>,
 }
 
-/// `$entry` with `$fd` as the file's registered number or, if it has none, its descriptor: two
-/// types that the entries' constructors take alike.
+/// Evaluates `$entry` with `$fd` bound to the registered file index or the raw descriptor. This is
+/// a macro because the two have different types.
 macro_rules! on_file {
     ($known:expr, $file:expr, |$fd:ident| $entry:expr) => {
         match $known.file {
@@ -105,22 +105,21 @@ macro_rules! on_file {
 }
 
 impl Op {
-    /// Whether it ends by itself in bounded time, whatever a peer does. Only such operations may be
-    /// counted against the completion queue: waiting for the others to end could last for ever.
-    pub(crate) fn ends_by_itself(&self) -> bool {
+    /// Returns whether this is a disk operation, which completes regardless of any peer. Only these
+    /// count against the completion queue's capacity, because socket operations may wait forever.
+    pub(crate) fn is_disk_io(&self) -> bool {
         matches!(self, Op::Write { .. } | Op::Flush { .. } | Op::Read { .. })
     }
 
-    /// Whether `cancel_all_of` reaches it.
+    /// Returns whether `cancel_all_of` can cancel this operation.
     pub(crate) fn is_cancellable(&self) -> bool {
         self.socket().is_some()
     }
 
-    /// Whether it is to be submitted again by whoever got `result`: it accepted a connection, and
-    /// waits for the next; or a signal interrupted it before anything was moved. Disk operations
-    /// are left to the caller, who must know; a connection that is being made goes on, and can't be
-    /// begun again.
-    pub(crate) fn goes_on(&self, result: i32) -> bool {
+    /// Returns whether the operation must be resubmitted after `result`: a successful accept, or an
+    /// interrupted send or receive. Disk errors always go to the caller, and a connect cannot be
+    /// restarted.
+    pub(crate) fn needs_resubmit(&self, result: i32) -> bool {
         match self {
             Op::Accept { .. } => result >= 0,
             Op::Recv { .. } | Op::Send { .. } | Op::SendParts { .. } => result == -libc::EINTR,
@@ -128,7 +127,7 @@ impl Op {
         }
     }
 
-    /// Whether `result` is all it was to do: what a link asks of a disk operation.
+    /// Returns whether `result` is a full success, which allows a linked operation to start.
     pub(crate) fn is_complete(&self, result: i32) -> bool {
         match self {
             Op::Write { buf, .. } | Op::Read { buf, .. } => {
@@ -138,8 +137,8 @@ impl Op {
         }
     }
 
-    /// For a short quiet send: an entry that ends within its submission, and its length. The kernel
-    /// posts a completion only if it did not take all bytes.
+    /// Returns a non-blocking submission entry and its length if this is a short quiet send. The
+    /// kernel posts a completion for it only if it cannot send all bytes.
     pub(crate) fn silent_entry(&self) -> Option<(squeue::Entry, i32)> {
         let Op::Send {
             socket,
@@ -161,7 +160,8 @@ impl Op {
         })
     }
 
-    /// Makes an ordinary send of a quiet one that found its socket full. Returns whether it did.
+    /// Converts a quiet send into an ordinary one if the socket buffer was full. Returns whether it
+    /// must be resubmitted.
     pub(crate) fn waits_for_room(&mut self, result: i32) -> bool {
         match self {
             Op::Send { quiet, .. } => result == -libc::EAGAIN && std::mem::take(quiet),
@@ -169,7 +169,7 @@ impl Op {
         }
     }
 
-    /// The socket that it waits for; None for disk and internal operations.
+    /// Returns the operation's socket, or `None` for disk and internal operations.
     pub(crate) fn socket(&self) -> Option<&Arc<OwnedFd>> {
         use Op::*;
         match self {
@@ -182,7 +182,7 @@ impl Op {
         }
     }
 
-    /// The buffer that it writes from, if it is a write to a file.
+    /// Returns the source buffer if this is a file write.
     pub(crate) fn written_buffer(&self) -> Option<&AlignedBuf> {
         match self {
             Op::Write { buf, .. } => Some(buf),
@@ -190,7 +190,7 @@ impl Op {
         }
     }
 
-    /// The file that it works on; None for socket and internal operations.
+    /// Returns the operation's file, or `None` for socket and internal operations.
     pub(crate) fn file(&self) -> Option<&Arc<OwnedFd>> {
         match self {
             Op::Write { file, .. } | Op::Flush { file } | Op::Read { file, .. } => Some(file),
@@ -198,15 +198,14 @@ impl Op {
         }
     }
 
-    /// The submission entry, for a ring that knows the operation's buffer and file by these
-    /// numbers, if it knows them. Its pointers lead into heap memory that `self` owns and that does
-    /// not move when `self` does.
+    /// Builds the submission entry, using the registered indexes in `known`. The entry points into
+    /// heap memory owned by `self`, so it stays valid when `self` moves.
     #[inline(always)]
-    pub(crate) fn entry(&mut self, known: Known) -> squeue::Entry {
+    pub(crate) fn entry(&mut self, known: FixedIndexes) -> squeue::Entry {
         match self {
             Op::Accept { listener } => {
-                // One at a time: a kernel that accepts by itself would hand out all descriptors
-                // while the loop stands still, and the log opens files in the meantime.
+                // Multishot accept could exhaust the descriptors while the loop is stalled, leaving
+                // none for the log.
                 let accept = opcode::Accept::new(fd(listener), ptr::null_mut(), ptr::null_mut());
                 accept.flags(libc::SOCK_CLOEXEC).build()
             }
@@ -275,8 +274,8 @@ impl Op {
         }
     }
 
-    /// The end of the operation as its caller hears it. `result` is the kernel's: a count or a
-    /// negated errno. None for internal operations.
+    /// Converts the kernel's result, a count or a negated errno, into a completion. Returns `None`
+    /// for internal operations.
     #[inline(always)]
     pub(crate) fn finish(self, result: i32) -> Option<CompletionKind> {
         Some(match self {
@@ -311,10 +310,10 @@ impl Op {
     }
 }
 
-/// The socket that a successful accept returned.
+/// Takes ownership of the descriptor returned by a successful accept.
 pub(crate) fn accepted(result: i32) -> OwnedFd {
     assert!(result >= 0, "not a descriptor: {result}");
-    // SAFETY: the kernel just opened this descriptor for us and told nobody else.
+    // SAFETY: the kernel just opened this descriptor, and it has no other owner.
     unsafe { OwnedFd::from_raw_fd(result) }
 }
 
@@ -322,7 +321,7 @@ fn fd(fd: &Arc<OwnedFd>) -> types::Fd {
     types::Fd(fd.as_raw_fd())
 }
 
-/// What one send takes of `buf`, whose bytes before `from` were sent.
+/// Returns the next chunk of `buf` to send, starting at `from`.
 pub(crate) fn part_to_send(buf: &[u8], from: usize) -> &[u8] {
     &buf[from..buf.len().min(from + SEND_BYTES_MAX)]
 }
@@ -335,7 +334,7 @@ fn count(result: i32) -> io::Result<usize> {
     usize::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result))
 }
 
-/// Takes in `count` bytes that the kernel wrote behind the end of `buf`.
+/// Extends `buf` by the `count` bytes that the kernel wrote into its spare capacity.
 pub(crate) fn advance(buf: &mut Vec<u8>, count: usize) {
     let spare = buf.capacity() - buf.len();
     assert!(count <= spare, "{count} bytes received into {spare}");

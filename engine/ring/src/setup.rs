@@ -1,13 +1,13 @@
-//! Opening a ring, and saying clearly why it can't be opened.
+//! Opens an io_uring and diagnoses failures.
 //!
-//! Reads like a checklist: set-up flags, features, opcodes, one round trip. Each item that is
-//! missing is named, with what to do about it. Never falls back to less by itself.
+//! Setup flags, features and opcodes are checked in order, and the error names what is missing and
+//! how to fix it. Falling back to another engine is the caller's decision.
 
 use io_uring::{Builder, IoUring, Probe, opcode};
 use rustix::process::{Resource, getrlimit};
 use std::{fmt, fs, io};
 
-/// Least size of a submission queue: room for a chain of a few operations and the internal ones.
+/// Minimum submission queue size, enough for a short linked chain and the internal operations.
 pub(crate) const ENTRIES_MIN: u32 = 8;
 
 /// Largest submission queue the kernel grants (IORING_MAX_ENTRIES).
@@ -17,14 +17,14 @@ const ENTRIES_MAX: u32 = 32_768;
 /// in flight, and all may end at once; beyond this the kernel keeps completions on a slower list.
 const COMPLETIONS_PER_ENTRY: u32 = 4;
 
-/// What carries a ring's operations out.
+/// The mechanism that performs a ring's I/O.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Engine {
-    /// io_uring.
+    /// Uses Linux's io_uring.
     #[default]
     Uring,
-    /// epoll for sockets, threads for files: slower, for hosts that forbid io_uring. What a flush
-    /// promises is the same.
+    /// Uses epoll for sockets and threads for files, on hosts that forbid io_uring. Slower but
+    /// equally durable.
     Threads,
 }
 
@@ -37,30 +37,29 @@ impl fmt::Display for Engine {
     }
 }
 
-/// A facility of io_uring that only makes it faster: what a ring does is the same without it.
+/// An io_uring optimization that can be disabled without changing behaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Facility {
-    /// Completions are worked on when the loop waits, and not in between (DEFER_TASKRUN).
+    /// Defers completion processing until the loop enters the kernel (`DEFER_TASKRUN`).
     DeferTaskrun,
-    /// The kernel keeps the log's file at hand.
+    /// Registers the log file, saving a descriptor lookup per operation.
     RegisteredFile,
-    /// The kernel keeps the pages of the log's buffers at hand.
+    /// Registers the log's buffers, saving page lookups per write.
     RegisteredBuffers,
 }
 
-/// How large a ring is, and what it stands on.
+/// The engine, size and options of a ring.
 #[derive(Clone, Debug)]
 pub struct RingConfig {
-    /// What carries its operations out. Never falls back from one to the other.
+    /// The I/O engine to use. There is no automatic fallback.
     pub engine: Engine,
-    /// Size of the submission queue: operations handed to the kernel by one system call. Rounded up
-    /// to a power of two within 8..=32768. The completion queue has four times as many. Means
-    /// nothing to threads.
+    /// Submission queue size, rounded up to a power of two within 8..=32768. The completion queue
+    /// is four times as large. Ignored by the thread engine.
     pub entries: u32,
-    /// Whether disk operations run on threads of their own, in blocking system calls, even where
-    /// the rest is io_uring's. Threads do so always.
+    /// Whether disk operations use a blocking thread pool even on io_uring. The thread engine
+    /// always does.
     pub disk_threads: bool,
-    /// What of io_uring not to use: to measure what it brings, and for kernels that err in it.
+    /// An optimization to disable, for benchmarks or to avoid a kernel bug.
     pub without: Option<Facility>,
 }
 
@@ -76,8 +75,8 @@ impl Default for RingConfig {
 }
 
 impl RingConfig {
-    /// Bytes that the ring's queues lock in memory. The kernel counts them against RLIMIT_MEMLOCK,
-    /// for all processes of a user together.
+    /// Returns the locked memory that the ring's queues need. It counts against `RLIMIT_MEMLOCK`,
+    /// summed over all of the user's processes.
     #[must_use]
     pub fn locked_bytes(&self) -> u64 {
         match self.engine {
@@ -93,8 +92,8 @@ impl RingConfig {
     }
 }
 
-/// Size of the two areas that the kernel shares with a ring's owner: submissions of 64 bytes; a
-/// head, completions of 16 bytes, and indexes of 4.
+/// Returns the size of the two areas shared with the kernel. One holds 64-byte submissions, and the
+/// other a header, 16-byte completions and 4-byte indexes.
 fn queue_bytes(entries: u32) -> u64 {
     const PAGE: u64 = 4096;
     const HEAD: u64 = 320;
@@ -104,10 +103,10 @@ fn queue_bytes(entries: u32) -> u64 {
     submissions + (HEAD + completions * 16 + entries * 4).next_multiple_of(PAGE)
 }
 
-/// Why there is no ring. The text says what to do about it.
+/// An error from opening a ring, with advice for the operator.
 #[derive(Debug, thiserror::Error)]
 pub enum RingError {
-    /// Somebody decided against io_uring for this process.
+    /// io_uring is disabled or blocked for this process.
     #[error(
         "io_uring is not allowed here ({call}: {}): {hint}",
         io::Error::from_raw_os_error(*errno)
@@ -123,21 +122,21 @@ pub enum RingError {
     /// The kernel is too old.
     #[error("io_uring of this kernel lacks {feature}. Use Linux 6.1 or later")]
     Unsupported {
-        /// Flag, feature or opcode, with the release that brought it.
+        /// The missing flag, feature or opcode, and the Linux version that added it.
         feature: &'static str,
     },
-    /// The user may not lock as much memory as the ring's queues take.
+    /// The locked memory limit is too low for the ring's queues.
     #[error(
         "cannot open a ring of {needed} bytes: this user may lock {limit} bytes of memory, all \
          processes together. Raise RLIMIT_MEMLOCK (`ulimit -l`, systemd's LimitMEMLOCK=)"
     )]
     LockedMemory {
-        /// RLIMIT_MEMLOCK.
+        /// The value of `RLIMIT_MEMLOCK`, in bytes.
         limit: u64,
-        /// What this ring locks.
+        /// The locked memory that this ring needs, in bytes.
         needed: u64,
     },
-    /// Anything else, such as no more file descriptors or memory.
+    /// Another OS error, such as running out of file descriptors.
     #[error("cannot open a ring: {0}")]
     Os(#[from] io::Error),
 }
@@ -153,7 +152,7 @@ const HINT_KERNEL: &str = "the kernel was built without io_uring or is too old. 
 const HINT_MODULE: &str = "a security module (SELinux, AppArmor) probably forbids it. Look at the \
                            audit log";
 
-/// Opens the kernel's ring and checks everything that the rest of the package relies on.
+/// Opens an io_uring and checks for the features that this crate needs.
 pub(crate) fn open(config: &RingConfig) -> Result<IoUring, RingError> {
     let entries = config.granted_entries();
     let defers = config.without != Some(Facility::DeferTaskrun);
@@ -178,11 +177,12 @@ fn build(entries: u32, defers: bool) -> io::Result<IoUring> {
     builder.build(entries)
 }
 
-/// EINVAL does not say which flag is unknown: tries them in the order in which they came to Linux.
+/// Diagnoses a setup failure. `EINVAL` does not identify the unsupported flag, so the flags are
+/// tried from oldest to newest.
 fn name_missing_flag(entries: u32, error: io::Error) -> RingError {
     match error.raw_os_error() {
         Some(libc::EINVAL) => {}
-        Some(libc::ENOMEM) => return want_of_memory(entries, error),
+        Some(libc::ENOMEM) => return out_of_memory(entries, error),
         _ => return explain("io_uring_setup", error),
     }
     let mut builder: Builder = IoUring::builder();
@@ -211,8 +211,9 @@ fn name_missing_flag(entries: u32, error: io::Error) -> RingError {
     }
 }
 
-/// The kernel says the same whether the machine or the user has no more.
-fn want_of_memory(entries: u32, error: io::Error) -> RingError {
+/// Attributes `ENOMEM` to `RLIMIT_MEMLOCK` if a limit is set. The kernel uses the same errno for
+/// real memory exhaustion.
+fn out_of_memory(entries: u32, error: io::Error) -> RingError {
     match getrlimit(Resource::Memlock).current {
         Some(limit) => RingError::LockedMemory {
             limit,
@@ -280,7 +281,7 @@ pub(crate) fn explain(call: &'static str, error: io::Error) -> RingError {
     }
 }
 
-/// Who forbids io_uring, told by the error and what /proc says; None if it is not forbidden.
+/// Returns advice on what blocks io_uring, or `None` if the error does not indicate a block.
 fn hint(errno: i32, sysctl: &str, filtered: bool) -> Option<&'static str> {
     match errno {
         libc::EPERM | libc::EACCES if !matches!(sysctl, "" | "0") => Some(HINT_SYSCTL),

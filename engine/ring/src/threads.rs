@@ -1,9 +1,11 @@
-//! The engine without io_uring: epoll for sockets, timers and wake-ups, threads for files.
+//! The fallback engine, for hosts that forbid io_uring.
 //!
-//! For hosts that forbid io_uring. It promises what the other engine promises, with more system
-//! calls: a socket operation is tried at once and again when epoll says so, a disk operation runs
-//! on a thread of the pool and ends only when its system call has. It retries no disk operation.
-//! There is no `unsafe` in it.
+//! It provides the same completion-based interface with more system calls and no `unsafe` code.
+//! Socket operations are attempted immediately, and again when epoll reports readiness. epoll
+//! cannot wait for regular files, so disk operations run on a small thread pool, which wakes the
+//! loop through the ring's eventfd.
+//!
+//! A disk operation completes only after its system call has returned, and is never retried.
 
 pub(crate) mod disk;
 mod sockets;
@@ -19,19 +21,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{hint, io};
 
-/// A ring's operations, carried out by epoll and threads.
+/// The ring backend that uses epoll and a thread pool.
 ///
-/// Dropping it gives up what has not begun and waits for the disk operations that run; threads
-/// that still run after two seconds are left to themselves, with the buffers they own.
+/// Dropping it discards queued operations and waits for running disk operations. Threads still
+/// running after two seconds are detached with their buffers.
 pub(crate) struct Threads {
-    /// What was pushed and has not begun, and socket operations that wait.
+    /// Queued operations, and socket operations that are waiting for readiness.
     slots: Slots,
     backlog: VecDeque<Pending>,
-    /// Whether the last operation pushed waits for the next one of its chain.
+    /// Whether the last queued operation is linked to one that has not been queued yet.
     open_chain: bool,
-    /// Cancelled; handed out by the next turn.
+    /// Completions of cancelled operations, returned by the next iteration.
     ready: Vec<Completion>,
-    /// Disk operations on their way to the pool, so that a turn locks its queue once.
+    /// Disk operations batched for the pool, to avoid locking its queue for each one.
     steps: Vec<Step>,
     sockets: Sockets,
     disk: Disk,
@@ -40,10 +42,10 @@ pub(crate) struct Threads {
 }
 
 impl Threads {
-    /// Opens the epoll instance; threads are started by the first disk operations.
+    /// Creates the epoll instance. Worker threads are spawned on first use.
     ///
     /// # Errors
-    /// No more descriptors or memory.
+    /// Fails if descriptors or memory are exhausted.
     pub(crate) fn new() -> io::Result<Threads> {
         let wake = WakeState::new()?;
         Ok(Threads {
@@ -59,8 +61,8 @@ impl Threads {
         })
     }
 
-    /// Queues an operation; the next turn begins it. With `link`, the next one pushed starts only
-    /// when this one succeeded in full.
+    /// Queues an operation for the next iteration. With `link`, the following operation starts only
+    /// if this one fully succeeds.
     pub(crate) fn push(&mut self, op: Op, user: u64, link: bool) {
         let key = self.slots.insert(op, user);
         self.backlog.push_back(Pending { key, link });
@@ -94,7 +96,7 @@ impl Threads {
         assert!(!self.open_chain, "a chain waits for its last operation");
         let before = out.len();
         out.append(&mut self.ready);
-        self.sockets.go_on(&mut self.slots, out);
+        self.sockets.resume_accepts(&mut self.slots, out);
         let quiet = self.begin_pushed(out);
         self.disk.collect(out);
         let idle = out.len() == before + quiet && !self.sockets.has_more();
@@ -146,7 +148,7 @@ impl Threads {
         result
     }
 
-    /// Watches sockets and wake-ups; the pool wakes us too.
+    /// Busy-polls for socket events and wake-ups for up to `for_`, then sleeps.
     #[allow(clippy::disallowed_methods)] // the spin measures itself
     fn spin_then_sleep(&mut self, for_: Duration, timeout: Option<Duration>) -> io::Result<()> {
         let start = Instant::now();

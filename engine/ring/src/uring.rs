@@ -1,20 +1,27 @@
-//! The engine on io_uring: a turn submits what was pushed, waits and collects, in one system call
-//! where possible.
+//! The io_uring engine, which submits, waits and collects in one system call where possible.
 //!
-//! It never retries a disk operation and never drops one; whatever was pushed comes back as exactly
-//! one completion (accepts: any number). How the queues fit together:
+//! The kernel's queues have a fixed size and `io_uring_enter` can fail, yet no operation may be
+//! lost and no buffer freed early. So each operation stays in a slot until its completion is
+//! collected, and the queues refer to it by key.
 //!
-//! - `backlog` holds chains and what did not fit; `urgent` the ring's own operations, which go
-//!   first. Both are as long as what their callers push, so a caller bounds them by its own
+//! ```text
+//! push -+-> backlog -+-> submission queue -> kernel -> completion queue -> caller
+//!       +------------+
+//!            urgent -+
+//! ```
+//!
+//! - `backlog` holds linked chains and operations that did not fit. `urgent` holds internal
+//!   operations, which go ahead of the backlog. Callers bound both by limiting their own
 //!   operations.
-//! - From there whole chains go into the submission queue, none cut in two: the kernel severs a
-//!   link at the end of what it takes in at once.
-//! - Operations that end by themselves (disk) never exceed the completion queue. Those that wait
-//!   for a peer may: they are as many as the caller has connections, and if more of them end at
-//!   once than there is room, the kernel keeps the rest until we enter it with GETEVENTS, which
-//!   every enter does.
-//! - If an enter fails, entries stay in the submission queue and operations in their slots; the
-//!   next turn submits them.
+//! - A chain enters the submission queue whole, because the kernel severs links at the end of a
+//!   submission.
+//! - Disk operations in flight never exceed the completion queue's size. Socket operations may,
+//!   since they grow with the connections. The kernel keeps any overflow until an enter with
+//!   `GETEVENTS`, which every enter sets.
+//! - After a failed enter, entries stay in the submission queue for the next iteration.
+//!
+//! Every operation except accept yields exactly one completion, and disk operations are never
+//! retried.
 
 use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters};
@@ -35,7 +42,7 @@ mod entry;
 mod registered;
 mod turn;
 
-/// Threads for disk operations, and what is to go to them in the next turn.
+/// A disk thread pool and the operations to submit to it in the next iteration.
 struct Offload {
     disk: Disk,
     steps: Vec<Step>,
@@ -55,11 +62,10 @@ impl Offload {
     }
 }
 
-/// An io_uring and everything its operations own. Belongs to the thread that opened it
-/// (IORING_SETUP_SINGLE_ISSUER).
+/// The io_uring backend, which only its creating thread may use (`IORING_SETUP_SINGLE_ISSUER`).
 ///
-/// Dropping it cancels what is in flight and waits for the kernel to let go of the buffers; those
-/// it still holds after two seconds are leaked.
+/// Dropping it cancels pending operations and waits for the kernel to release their buffers.
+/// Buffers still held after two seconds are leaked.
 pub(crate) struct Uring {
     // Dropped first: closes the kernel's ring before anything an operation could own is freed.
     uring: IoUring,
@@ -67,35 +73,35 @@ pub(crate) struct Uring {
     /// See [`Ring::write_in_workers`](crate::Ring::write_in_workers).
     pub(crate) writes_in_workers: bool,
     without: Option<Facility>,
-    /// Carries out disk operations if the kernel's ring is not to.
+    /// The thread pool for disk operations, if they bypass io_uring.
     offload: Option<Offload>,
     slots: Slots,
     backlog: VecDeque<Pending>,
-    /// Length of the chain at the end of `backlog` that waits for its last operation.
+    /// Length of the incomplete linked chain at the end of `backlog`.
     open_chain: usize,
     urgent: VecDeque<Key>,
-    /// Ended without the kernel; handed out by the next turn.
+    /// Completions produced outside io_uring, returned by the next iteration.
     ready: Vec<Completion>,
-    /// Quiet sends that ended: handed out with whatever ends a wait.
+    /// Completed quiet sends, held until something else ends the wait.
     quiet: Vec<Completion>,
     /// Sends whose success the kernel does not report, and their lengths.
     silent: Vec<(Key, i32)>,
-    /// Short writes in the submission queue.
+    /// Number of small writes in the submission queue.
     short_writes: u32,
-    /// Sends in the submission queue whose end must wake the loop.
+    /// Number of sends in the submission queue whose completion must wake the loop.
     loud_sends: usize,
     wake: Arc<WakeState>,
     wake_armed: bool,
-    /// Timers in flight, and when they end; a few.
+    /// Armed timers and their expiry times in monotonic nanoseconds.
     timers: Vec<(Key, u64)>,
-    /// The memory of timers that have ended.
+    /// Allocations of expired timers, kept for reuse.
     #[allow(clippy::vec_box)] // the kernel has their addresses
     spare_timers: Vec<Box<io_uring::types::Timespec>>,
-    /// Turns that are over.
+    /// Number of completed iterations.
     turns: u64,
-    /// Entries in the submission queue or beyond that have not ended.
+    /// Number of operations that have entered the submission queue and not completed.
     in_flight: usize,
-    /// Those of them that end by themselves. At most `bounded_max`.
+    /// Number of disk operations in flight, at most `bounded_max`.
     bounded_in_flight: usize,
     bounded_max: usize,
     counters: Counters,
@@ -104,13 +110,10 @@ pub(crate) struct Uring {
 }
 
 impl Uring {
-    /// Opens a ring for the calling thread.
-    ///
-    /// # Errors
-    /// See [`RingError`]; its text names cause and remedy.
+    /// Opens an io_uring for the calling thread.
     pub(crate) fn new(config: &RingConfig) -> Result<Uring, RingError> {
         let uring = setup::open(config)?;
-        // One place each for the wake-up read and a cancellation stays free.
+        // Two completion slots are reserved, for the wake-up read and a cancellation.
         let wake = WakeState::new()?;
         let bounded_max = uring.params().cq_entries() as usize - 2;
         Ok(Uring {
@@ -142,9 +145,8 @@ impl Uring {
         })
     }
 
-    /// Cancels the socket operations of `user`. Each still completes exactly once: with ECANCELED,
-    /// or with its result if it was faster. Disk operations run to their end: half a group of them
-    /// is of no use.
+    /// Cancels the socket operations tagged `user`. Each still completes once, with `ECANCELED` or
+    /// its real result.
     pub(crate) fn cancel_all_of(&mut self, user: u64) {
         let found = self
             .slots
@@ -186,32 +188,31 @@ impl Uring {
             .set_file(&self.uring.submitter(), file, idle)
     }
 
-    /// A handle by which any thread ends this ring's waits.
+    /// Returns a handle with which any thread can interrupt this ring's wait.
     pub(crate) fn waker(&self) -> Waker {
         self.wake.waker()
     }
 
-    /// What was done so far.
     pub(crate) fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// Queues an operation; the next turn hands it to the kernel. With `link`, the next one pushed
-    /// starts only when this one succeeded in full.
+    /// Queues an operation for the next submission. With `link`, the following operation starts
+    /// only if this one fully succeeds.
     ///
     /// # Panics
-    /// If a chain of links grows longer than the submission queue.
+    /// Panics if a linked chain is longer than the submission queue.
     #[inline(always)]
     pub(crate) fn push(&mut self, mut op: Op, user: u64, link: bool) {
         if let Some(offload) = &mut self.offload
-            && op.ends_by_itself()
+            && op.is_disk_io()
         {
             offload.steps.push(Step { op, user, link });
             return;
         }
         let may_begin = !link
             && self.backlog.is_empty()
-            && (!op.ends_by_itself() || self.bounded_in_flight < self.bounded_max);
+            && (!op.is_disk_io() || self.bounded_in_flight < self.bounded_max);
         if may_begin && self.submission_room() > 0 {
             let entry = Entry::of(&mut op, &self.registered, self.writes_in_workers);
             let key = self.slots.insert_submitted(op, user, self.turns);

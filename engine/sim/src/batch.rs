@@ -1,4 +1,4 @@
-//! Many seeds on all processors, with news of how it goes.
+//! Runs a range of seeds in parallel and reports progress.
 
 use quorate_sim::{Outcome, S, Scenario, Stats, run};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,35 +6,35 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Seeds to run.
+/// A range of seeds to run.
 pub struct Batch {
-    /// The first of them.
+    /// The first seed.
     pub first: u64,
-    /// How many.
+    /// The number of seeds.
     pub count: u64,
-    /// Threads.
+    /// The number of worker threads.
     pub jobs: usize,
-    /// A failure does not end it.
+    /// Whether to continue with the remaining seeds after a failure.
     pub keep_going: bool,
 }
 
-/// Between two lines of news.
-const NEWS: Duration = Duration::from_secs(5);
+/// The interval between progress reports.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Batch {
-    /// Runs every seed as the scenario that `made` makes of it, and tells `news` how it goes. Gives
-    /// what happened in all and the runs that failed, by seed.
-    #[allow(clippy::disallowed_methods)] // how fast it goes is measured out here
+    /// Runs the scenario that `made` builds for each seed, and passes progress lines to `report`.
+    /// Returns the summed counters and the failed runs, sorted by seed.
+    #[allow(clippy::disallowed_methods)] // throughput is measured in real time
     pub fn run(
         &self,
         made: impl Fn(u64) -> Scenario + Sync,
-        mut news: impl FnMut(String),
+        mut report: impl FnMut(String),
     ) -> (Stats, Vec<Outcome>) {
         let next = AtomicU64::new(0);
         let (outcomes, received) = mpsc::channel();
         let mut totals = Stats::default();
         let mut failures = Vec::new();
-        let (began, mut told) = (Instant::now(), Instant::now());
+        let (began, mut reported_at) = (Instant::now(), Instant::now());
         thread::scope(|scope| {
             for _ in 0..self.jobs {
                 let outcomes = outcomes.clone();
@@ -44,19 +44,19 @@ impl Batch {
             for outcome in received {
                 totals += outcome.stats;
                 if let Some(violation) = &outcome.violation {
-                    news(format!("seed {} failed: {violation}", outcome.seed));
+                    report(format!("seed {} failed: {violation}", outcome.seed));
                     if !self.keep_going {
                         next.store(self.count, Ordering::Relaxed);
                     }
                     failures.push(outcome);
                 }
-                if told.elapsed() >= NEWS {
-                    told = Instant::now();
-                    news(self.progress(&totals, failures.len(), began.elapsed()));
+                if reported_at.elapsed() >= PROGRESS_INTERVAL {
+                    reported_at = Instant::now();
+                    report(self.progress(&totals, failures.len(), began.elapsed()));
                 }
             }
         });
-        news(self.progress(&totals, failures.len(), began.elapsed()));
+        report(self.progress(&totals, failures.len(), began.elapsed()));
         failures.sort_by_key(|outcome| outcome.seed);
         (totals, failures)
     }

@@ -1,13 +1,18 @@
-//! Lets producers act: they ask whom they believe to lead, over links that are never cut, and look
-//! elsewhere when they are refused or not answered.
+//! The simulated clients. This file drives the plain producers, and the submodules add idempotent
+//! producers, consumers, key reads, administrative requests and state machine calls.
 //!
-//! What they send arrives at once, and so does the response: the way there and back is part of the
-//! pause before they send again.
+//! A client sends to the node that it believes to be the leader, and tries another node after a
+//! rejection or a timeout. A periodic sweep detects the timeouts. Requests and responses are
+//! reported to the checkers.
+//!
+//! Client links are never partitioned and deliver instantly. The round-trip time is modelled as
+//! part of the delay before the client's next request.
 
+pub(crate) mod access_control;
+pub(crate) mod acl_changes;
 pub(crate) mod administrator;
 pub(crate) mod calls;
 pub(crate) mod change;
-pub(crate) mod door;
 pub(crate) mod idempotent;
 pub(crate) mod key_clients;
 pub(crate) mod key_steps;
@@ -18,13 +23,12 @@ pub(crate) mod operator;
 pub(crate) mod produce_request;
 pub(crate) mod program;
 pub(crate) mod readers;
-pub(crate) mod rights;
 pub(crate) mod slow_reader;
 pub(crate) mod two_versions;
 pub(crate) mod workload;
 
 use crate::checkers::OpId;
-use crate::clients::workload::{Client, Idempotent, Pace, Produced, Told};
+use crate::clients::workload::{Client, Idempotent, Pace, ProduceOutcome, Produced};
 use crate::rng::Rng;
 use crate::world::clocks::true_wall_ms;
 use crate::world::node::Input;
@@ -34,11 +38,11 @@ use crate::world::{Event, World};
 use quorate_raft::NodeId;
 use quorate_storage::BATCHES_KEPT;
 
-/// A client that hears nothing for so long gives up.
-const PATIENCE: Nanos = 800 * MS;
-/// Before a refused client tries again.
+/// The request timeout of a producer.
+const REQUEST_TIMEOUT: Nanos = 800 * MS;
+/// The minimum and maximum backoff after a failed request.
 const RETRY: (Nanos, Nanos) = (5 * MS, 100 * MS);
-/// How often somebody looks for clients that were not answered.
+/// The interval between checks for timed-out client requests.
 const SWEEP_INTERVAL: Nanos = 100 * MS;
 
 impl World {
@@ -61,15 +65,17 @@ impl World {
         self.queue.push(SWEEP_INTERVAL, Event::Sweep);
     }
 
-    /// Time from one batch of a producer to its next, if all together are to reach what is asked of
-    /// them. An idempotent one counts as several: it sends up to [`BATCHES_KEPT`] at once.
+    /// Returns the mean interval between one producer's batches that yields the scenario's total
+    /// commit rate. An idempotent producer counts as several, because it sends up to
+    /// [`BATCHES_KEPT`] batches at once.
     pub(crate) fn pace_of_all(&self) -> Nanos {
         let at_once = BATCHES_KEPT.div_ceil(2);
         let producers = self.scenario.clients + at_once * self.scenario.idempotent_clients;
         S * producers as u64 / self.scenario.commits_per_s
     }
 
-    /// Clients send many large batches within a moment and wait for none of them.
+    /// Sends a burst of large batches, or of state machine proposals, without waiting for
+    /// responses.
     pub(crate) fn overload(&mut self, leader: usize, rng: &mut Rng) {
         const MOMENT: Nanos = 50 * MS;
         if self.nodes[leader].running.is_none() {
@@ -79,27 +85,34 @@ impl World {
             let node = rng.index(self.scenario.nodes());
             return (0..rng.between(50, 200)).for_each(|_| self.propose(node));
         }
-        let life = Some(self.nodes[leader].life);
+        let incarnation = Some(self.nodes[leader].incarnation);
         for _ in 0..rng.between(20, 60) {
             let produced = self.batches.next_large(self.nobody(), self.wall_ms());
             self.on_sent(&produced);
             let (node, input) = (leader, Input::Produce(produced));
             let at = self.now + rng.below(MOMENT);
-            self.queue.push(at, Event::Arrives { node, life, input });
+            self.queue.push(
+                at,
+                Event::Arrives {
+                    node,
+                    incarnation,
+                    input,
+                },
+            );
         }
     }
 
-    /// A client sends one batch to `node`, and never sends it again.
+    /// Sends one batch to `node`, without retries.
     pub(crate) fn send_one_batch(&mut self, node: usize) {
         if self.program.is_some() {
             return self.propose(node);
         }
         let produced = self.batches.next(self.nobody(), self.wall_ms());
         self.on_sent(&produced);
-        self.give(node, Input::Produce(produced));
+        self.deliver(node, Input::Produce(produced));
     }
 
-    /// Stands for a client that does not listen.
+    /// Returns a placeholder client index for requests whose responses no producer waits for.
     pub(crate) fn nobody(&self) -> usize {
         self.clients.len() + self.idempotent.len()
     }
@@ -116,7 +129,7 @@ impl World {
         self.checkers.history.on_sent(self.now, produced.content);
     }
 
-    /// No new batches from now on.
+    /// Stops the producers from creating new batches.
     pub(crate) fn stop_clients(&mut self) {
         self.clients
             .iter_mut()
@@ -124,7 +137,7 @@ impl World {
         self.idempotent.iter_mut().for_each(Idempotent::stop);
     }
 
-    /// Clients whose response got lost on the way do something else.
+    /// Times out unanswered requests, runs the periodic clients, and schedules the next sweep.
     pub(crate) fn sweep(&mut self) {
         for client in 0..self.clients.len() {
             let Client {
@@ -134,25 +147,25 @@ impl World {
                 ..
             } = self.clients[client];
             if let Some(op) = waits_for
-                && self.now >= asked_at + PATIENCE
+                && self.now >= asked_at + REQUEST_TIMEOUT
             {
                 let (lane, number) = (PRODUCERS, op.0);
-                self.give(target, Input::HangUp { lane, number });
-                self.tell_client(client, op, Told::Unknown);
+                self.deliver(target, Input::HangUp { lane, number });
+                self.notify_client(client, op, ProduceOutcome::Unknown);
             }
         }
         self.sweep_idempotent();
         self.sweep_readers();
         self.ask_for_latest();
         self.ask_for_conditions();
-        self.sweep_rights();
+        self.sweep_acl_clients();
         if let Some(leader) = self.leader() {
             self.follow_policy(leader);
         }
         self.queue.push(self.now + SWEEP_INTERVAL, Event::Sweep);
     }
 
-    /// A producer sends its next batch.
+    /// Sends the next batch of the producer whose timer has fired.
     pub(crate) fn on_client_timer(&mut self, client: usize) {
         if let Some(index) = client.checked_sub(self.clients.len()) {
             return self.on_idempotent_timer(index);
@@ -166,36 +179,36 @@ impl World {
         self.clients[client].asked_at = self.now;
         let node = self.clients[client].target;
         if self.nodes[node].running.is_some() {
-            self.give(node, Input::Produce(produced));
+            self.deliver(node, Input::Produce(produced));
         } else {
-            // Nobody took it.
+            // The node is down, so the batch was definitely not appended.
             let acknowledged = &mut self.checkers.acknowledged;
             acknowledged.on_refused(produced.op, produced.content);
-            self.tell_client(client, produced.op, Told::NotLeader(None));
+            self.notify_client(client, produced.op, ProduceOutcome::NotLeader(None));
         }
     }
 
-    /// A producer gets a response, and decides when to send again.
-    pub(crate) fn tell_client(&mut self, client: usize, op: OpId, told: Told) {
+    /// Delivers a response to a producer and schedules its next request.
+    pub(crate) fn notify_client(&mut self, client: usize, op: OpId, outcome: ProduceOutcome) {
         if client == self.nobody() {
             return;
         }
         if let Some(index) = client.checked_sub(self.clients.len()) {
-            return self.tell_idempotent(index, op, told);
+            return self.notify_idempotent(index, op, outcome);
         }
         if self.clients[client].waits_for != Some(op) {
             return;
         }
         self.clients[client].waits_for = None;
-        let pause = match told {
-            Told::Committed => self.clients[client].pace.next(self.now, &mut self.rng),
-            Told::Unknown => {
+        let pause = match outcome {
+            ProduceOutcome::Committed => self.clients[client].pace.next(self.now, &mut self.rng),
+            ProduceOutcome::Unknown => {
                 self.stats.unknown += 1;
                 self.clients[client].target = self.rng.index(self.scenario.nodes());
                 self.rng.between(RETRY.0, RETRY.1)
             }
-            Told::Again => self.rng.between(RETRY.0, RETRY.1),
-            Told::NotLeader(leader) => {
+            ProduceOutcome::Again => self.rng.between(RETRY.0, RETRY.1),
+            ProduceOutcome::NotLeader(leader) => {
                 self.clients[client].target = self.next_target(leader);
                 self.rng.between(RETRY.0, RETRY.1)
             }

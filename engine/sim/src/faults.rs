@@ -1,17 +1,24 @@
-//! Lets the faults of the plan happen. Whom one hits and how long it lasts is decided by its own
-//! seed and by how things stand.
+//! Injects the planned faults into a run.
+//!
+//! `plan` fixes the time and kind of each fault before the run starts. The target and the duration
+//! are chosen when the fault fires, from the fault's own seed and the current state of the quorum.
+//! A fault whose preconditions do not hold is skipped, or retried for a limited time.
+//!
+//! Transient faults, such as partitions and pauses, end by themselves. Lasting faults, such as a
+//! dead process or a lost disk, need the simulated operator. They are followed by a *lull*: a
+//! period without transient faults, in which the remaining majority must commit.
 
 pub(crate) mod addresses;
+pub(crate) mod bootstrap;
 pub(crate) mod damage;
-pub(crate) mod founding;
-pub(crate) mod lulls;
+pub(crate) mod follow_ups;
 pub(crate) mod outages;
 pub(crate) mod plan;
 pub(crate) mod policies;
+pub(crate) mod quiet_periods;
 pub(crate) mod releases;
-pub(crate) mod sequels;
 pub(crate) mod strays;
-pub(crate) mod thin_links;
+pub(crate) mod throttling;
 pub(crate) mod upgrades;
 pub(crate) mod voters;
 pub(crate) mod wipes;
@@ -24,24 +31,24 @@ use crate::world::network::NOBODY;
 use crate::world::node::{Input, Outage};
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::id_of;
-use crate::world::{Event, Sequel, World};
+use crate::world::{Event, FollowUp, World};
 use quorate_raft::{
     EndQuorumEpochRequest, Epoch, Offset, OffsetAndEpoch, ReplicaKey, Request, VoteRequest,
 };
 use std::sync::Arc;
 
-/// Clocks jump by at most so much: a day.
+/// The largest clock jump: one day.
 const JUMP_MAX_MS: u64 = 24 * 3600 * 1000;
 
 impl World {
     pub(crate) fn fault(&mut self, planned: Planned) {
         let rng = &mut Rng::new(planned.seed);
         match self.phase {
-            Phase::Faults if self.waits_for_founding(planned.fault) => {
-                return self.put_off(planned, rng);
+            Phase::Faults if self.waits_for_bootstrap(planned.fault) => {
+                return self.postpone(planned, rng);
             }
             Phase::Faults => {}
-            Phase::Lull { .. } => return self.put_off(planned, rng),
+            Phase::Quiet { .. } => return self.postpone(planned, rng),
             _ => return,
         }
         let any = rng.index(self.scenario.nodes());
@@ -59,17 +66,18 @@ impl World {
         } else if self.now < planned.at + 2 * WAITING_INTERVAL {
             let text = format_args!("fault {} has to wait", planned.number);
             self.trace.say(self.now, Who::World, text);
-            self.put_off(planned, rng);
+            self.postpone(planned, rng);
         }
     }
 
-    fn put_off(&mut self, planned: Planned, rng: &mut Rng) {
+    fn postpone(&mut self, planned: Planned, rng: &mut Rng) {
         let (seed, delay) = (rng.next_u64(), rng.between(100 * MS, 500 * MS));
         let event = Event::Fault(Planned { seed, ..planned });
         self.queue.push(self.now + delay, event);
     }
 
-    /// Returns false if the fault has to wait for a better moment.
+    /// Injects a fault. Returns false if its preconditions do not hold and it should be retried
+    /// later.
     fn carry_out_fault(&mut self, fault: Fault, any: usize, leader: usize, rng: &mut Rng) -> bool {
         match fault {
             Fault::Crash => self.crash_and_restart(any, rng),
@@ -80,10 +88,10 @@ impl World {
             Fault::CrashInDiskOperation => {
                 arm_crash(&self.nodes[any].disk, rng.between(1, 300));
             }
-            Fault::Shutdown => self.give(any, Input::Shutdown),
-            Fault::ShutdownLeader => self.give(leader, Input::Shutdown),
+            Fault::Shutdown => self.deliver(any, Input::Shutdown),
+            Fault::ShutdownLeader => self.deliver(leader, Input::Shutdown),
             Fault::CutLink => {
-                let until = self.now + self.some_time(rng);
+                let until = self.now + self.random_duration(rng);
                 self.stats.partitions += 1;
                 self.network
                     .cut(any, rng.index(self.scenario.nodes()), until);
@@ -98,8 +106,8 @@ impl World {
             }
             Fault::SlowLinks => self.slow_links(any, rng),
             Fault::ThinLinks => {
-                let until = self.now + 4 * self.some_time(rng);
-                self.thin_out_links(any, rng, until);
+                let until = self.now + 4 * self.random_duration(rng);
+                self.throttle_links(any, rng, until);
             }
             Fault::EpochLeap => self.leap_epoch(any, rng),
             Fault::Pause => self.pause(any, rng),
@@ -107,7 +115,7 @@ impl World {
             Fault::JumpClock => self.jump_clock(any, rng),
             Fault::SlowDisk => {
                 self.stats.pauses += 1;
-                self.nodes[any].slow_until = self.now + self.some_time(rng);
+                self.nodes[any].slow_until = self.now + self.random_duration(rng);
             }
             Fault::FailDisk => {
                 self.stats.disk_failures += 1;
@@ -139,15 +147,15 @@ impl World {
         true
     }
 
-    /// How long a fault lasts: up to several fetch timeouts.
-    pub(crate) fn some_time(&self, rng: &mut Rng) -> Nanos {
+    /// Returns a random fault duration of up to four fetch timeouts, capped at 5 s.
+    pub(crate) fn random_duration(&self, rng: &mut Rng) -> Nanos {
         let fetch_timeout = self.scenario.fetch_timeout_ms() * MS;
         let longest = rng.pick(&[fetch_timeout / 2, fetch_timeout, 4 * fetch_timeout]);
         rng.between(10 * MS, longest.min(5 * S))
     }
 
     fn end_of_partition(&mut self, rng: &mut Rng) -> Nanos {
-        let usual = self.now + self.some_time(rng);
+        let usual = self.now + self.random_duration(rng);
         self.begin_long_partition().unwrap_or(usual)
     }
 
@@ -177,7 +185,7 @@ impl World {
     }
 
     fn slow_links(&mut self, node: usize, rng: &mut Rng) {
-        let until = self.now + self.some_time(rng);
+        let until = self.now + self.random_duration(rng);
         let is_inbound = rng.chance(500);
         self.stats.pauses += 1;
         for other in 0..self.nodes.len() {
@@ -192,7 +200,7 @@ impl World {
 
     fn pause(&mut self, node: usize, rng: &mut Rng) {
         self.stats.pauses += 1;
-        self.nodes[node].paused_until = self.now + self.some_time(rng);
+        self.nodes[node].paused_until = self.now + self.random_duration(rng);
     }
 
     fn jump_clock(&mut self, node: usize, rng: &mut Rng) {
@@ -209,14 +217,15 @@ impl World {
         self.nodes[node]
             .clocks
             .jump(if is_ahead { ms } else { -ms });
-        self.later(rng.between(S, 20 * S), Sequel::SetClock(node));
+        self.later(rng.between(S, 20 * S), FollowUp::SetClock(node));
         if let Some(running) = &mut self.nodes[node].running {
             running.deadline = None;
         }
         self.wake(node, self.now);
     }
 
-    /// A bit flips in a vote request, high up in the epoch. A node with an empty log believes it.
+    /// Sends `node` a vote request with a high bit of the epoch flipped. Skips a node with an empty
+    /// log, which would accept that epoch.
     fn leap_epoch(&mut self, node: usize, rng: &mut Rng) {
         let Some(running) = &self.nodes[node].running else {
             return;
@@ -229,7 +238,7 @@ impl World {
         let request = Request::Vote(VoteRequest {
             voter: None,
             epoch: Epoch(raft.epoch().0 | 1 << rng.between(25, 30)),
-            replica: self.nodes[other].claim.replica,
+            replica: self.nodes[other].node_config.replica,
             last: OffsetAndEpoch {
                 offset: raft.log_end_offset(),
                 epoch: raft.last_epoch(),
@@ -242,10 +251,10 @@ impl World {
             stamp: None,
             request,
         };
-        self.give(node, input);
+        self.deliver(node, input);
     }
 
-    /// An operator orders the leader to hand over, possibly to one that cannot lead.
+    /// Requests a leadership transfer to node `to`, which may be unable to lead.
     fn transfer(&mut self, leader: usize, to: usize) {
         let Some(running) = &self.nodes[leader].running else {
             return;
@@ -263,15 +272,15 @@ impl World {
             stamp: None,
             request,
         };
-        self.give(leader, input);
+        self.deliver(leader, input);
     }
 
-    /// Others take all the room of a disk, or all but a little, for a while.
+    /// Temporarily leaves a node's disk with little or no free space.
     fn fill_disk(&mut self, node: usize, rng: &mut Rng) {
         let disk = &self.nodes[node].disk;
         let left = rng.pick(&[0, 4096, 64 * 1024, 128 * 1024]);
         disk.limit_room(Some(disk.used_room() + left));
-        let until = self.now + 4 * self.some_time(rng);
-        self.queue.push(until, Event::MakeRoom(node));
+        let until = self.now + 4 * self.random_duration(rng);
+        self.queue.push(until, Event::FreeDiskSpace(node));
     }
 }

@@ -1,13 +1,25 @@
-//! Deterministic simulator of a quorum.
+//! A deterministic simulator for a quorum.
 //!
-//! Runs the replica and the storage code that a node runs, unchanged, under a network, clocks and
-//! disks that one seed decides, with crashes, partitions, lost disks and much else. Independent
-//! [`checkers`] look at it from outside. It opens no file and no socket, and reads no clock.
+//! The simulator runs the unmodified replica and storage code of several nodes in one thread, on a
+//! simulated network with simulated clocks and disks. It injects crashes, partitions, disk losses
+//! and many other faults, while independent [`checkers`] verify safety and liveness from the
+//! outside.
 //!
-//! [`simulate`] tests the state machine of a program. The other items serve Quorate's own tests.
+//! ```text
+//! seed --> Scenario --> event loop --> nodes --> checkers --> Outcome
+//!                           ^
+//!                    clients, faults
+//! ```
+//!
+//! One seed determines every random choice. The simulation opens no files or sockets and reads no
+//! real clock, so a seed reproduces the same run on every machine. A failing run can be minimized
+//! with [`shrink()`], and each [`Mutant`] injects a known bug to show that the checkers detect it.
+//!
+//! Applications use [`simulate`] to test their own state machine. The other items exist for
+//! Quorate's own tests.
 #![forbid(unsafe_code)]
 
-mod beginnings;
+mod bootstrap;
 pub mod checkers;
 mod clients;
 mod faults;

@@ -1,128 +1,132 @@
-//! Mistakes that are made on purpose, to show that the checkers find them. Those in the world stand
-//! for what whoever drives the replica could do wrong; the others are in the core itself, behind
-//! its feature `mutants`.
+//! Deliberate bugs (mutants) that show that the checkers work.
+//!
+//! Mutants implemented in the simulator model bugs in the code that drives a replica. The others
+//! are in the Raft, replica and storage crates, behind the `mutants` feature.
 
 use quorate_raft::Mutant as CoreMutant;
 use quorate_replica::replica::CleanupMutant;
 use quorate_storage::SnapshotMutant;
 
-/// A mistake. What names the checker that finds it is the test's to say.
+/// A deliberately injected bug that the checkers must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mutant {
-    /// An election counts as persisted and was never written.
+    /// The election state is reported as persisted but never written.
     VoteNotPersisted,
-    /// It counts as persisted before it is written.
+    /// The election state is reported as persisted before it is written.
     VoteBeforeFlush,
     /// A leader commits records of an older epoch because a majority has them.
     CommitsOldEpoch,
-    /// A leader counts what it has appended as if it were flushed.
+    /// A leader counts its own unflushed records towards a commit.
     LeaderCountsUnflushed,
-    /// A follower acknowledges what it has appended as if it were flushed.
+    /// A follower acknowledges unflushed records.
     FollowerAcknowledgesUnflushed,
-    /// A flush that ended after a truncation counts for the log that has been cut.
+    /// A flush that began before a truncation is credited to the truncated log.
     StaleFlushed,
-    /// A follower cuts its log further back than it parts from the leader's.
+    /// A follower truncates its log below the point where it diverges from the leader's.
     CutsCommitted,
-    /// A segment begins, after a truncation, with the bytes that were cut off behind its end.
+    /// The new segment after a truncation contains stale data instead of zeros.
     CutWithoutZeroing,
-    /// The response to a Fetch that diverges names the leader's epoch, not the last one in common.
+    /// A diverging Fetch response carries the leader's current epoch instead of the last common
+    /// epoch.
     WrongDivergingEpoch,
     /// A restarted leader stands for election in the epoch that it led.
     RestartedLeaderKeepsEpoch,
-    /// Who asks for pre-votes raises its epoch first.
+    /// A node increments its epoch before it requests pre-votes.
     PreVoteRaisesEpoch,
-    /// A Fetch that was meant for a deposed leader acknowledges all the same.
+    /// A Fetch addressed to a deposed leader still counts as an acknowledgement.
     DeposedFetchCounts,
-    /// A batch that is there already is acknowledged, committed or not.
+    /// A duplicate batch is acknowledged even if the original is not yet committed.
     DuplicateBeforeCommit,
-    /// A leader that no majority follows stays in office.
+    /// A leader does not resign after losing its majority.
     NoCheckQuorum,
-    /// A group counts as flushed when it is written.
+    /// A write group is reported as durable without an fsync.
     FlushSkipped,
-    /// A client is told that its batch is committed when it is only appended.
+    /// A batch is acknowledged as soon as it is appended.
     AcknowledgedTooEarly,
-    /// A leader takes no notice of sequence numbers.
+    /// A leader ignores the sequence numbers of idempotent producers.
     SequencesIgnored,
-    /// Readers are given what is appended, committed or not.
+    /// Readers receive uncommitted records.
     UncommittedShown,
-    /// A leader answers readers without asking itself whether another may have been elected.
+    /// A leader serves reads without checking its lease.
     LeaseIgnored,
-    /// A pipelined Fetch of a session that is over counts.
+    /// A pipelined Fetch from an ended session counts as an acknowledgement.
     EndedSessionCounts,
-    /// A pipelined Fetch may take back what an earlier one of its session acknowledged.
+    /// A pipelined Fetch can lower the offset that its session has already acknowledged.
     AcknowledgementTakenBack,
-    /// Records that come in a session are appended wherever they begin.
+    /// Pipelined records are appended even if they do not start at the log end.
     GapAppended,
-    /// A pipelined Fetch acknowledges what is not flushed.
+    /// A pipelined Fetch acknowledges unflushed records.
     PipelineAcknowledgesUnflushed,
-    /// A leader goes on in a new session where it was in the one before.
+    /// A leader carries its send position over from one Fetch session to the next.
     SentOffsetKept,
-    /// Any process with a voter's id counts, whatever its data directory.
+    /// Any process with a voter's id is accepted, regardless of its directory id.
     StrayHeard,
-    /// Every process with a voter's data directory counts, however many there are.
+    /// Several concurrent processes with the same voter's directory id are all accepted.
     CopyHeard,
-    /// Processes with another list of voters count.
+    /// Processes with a different voter list are accepted.
     OtherVotersHeard,
-    /// A replica takes any epoch that it is told of.
+    /// A replica adopts any higher epoch, however implausible.
     EpochLeapTaken,
-    /// No voter waits for the votes of others to be saved.
+    /// Voters do not allow for the time that others need to persist their votes.
     SlowVotesIgnored,
-    /// The log begins later before the snapshot of its beginning is durable.
+    /// The log prefix is deleted before the snapshot that covers it is durable.
     TrimmedTooEarly,
-    /// A newer record behind the end of a snapshot hides an older one before it.
+    /// Compaction drops a record because of a newer record beyond the end of the snapshot.
     HiddenByLater,
-    /// A snapshot leaves records that delete a key out at once.
+    /// A snapshot drops tombstones immediately.
     DeletionsForgotten,
-    /// A snapshot does not say what is known of producers.
+    /// A snapshot omits the state of idempotent producers.
     ProducersForgotten,
-    /// A node writes a snapshot again, with other bytes.
+    /// A node rewrites an existing snapshot with different contents.
     SnapshotRewritten,
-    /// Damaged records are replaced by what another node has above the high watermark.
+    /// Damaged records are repaired with unrelated records from the tail of another node's log.
     RepairedUncommitted,
     /// A leader reports the latest offset without a confirmation by a majority.
     ReadNotConfirmed,
-    /// A replica tells no histories apart, and forgets at a start what is committed.
+    /// A replica ignores history ids, and forgets its committed offset when it restarts.
     HistoryIgnored,
-    /// An emptied voter counts under its old directory id.
+    /// A voter with a wiped disk is accepted under its old directory id.
     EmptiedVoterHeard,
     /// A leader switches the format before every voter has stored the new version.
     GateSkipped,
-    /// A leader changes the voters because of recent Fetches, without a confirmation.
+    /// A leader changes the voters based on recent Fetches, without confirming that they are still
+    /// reachable.
     ChangeNotConfirmed,
-    /// An observer waits for a hung leader for ever, and grants no pre-vote.
+    /// An observer waits forever for a hung leader, and grants no pre-vote.
     ObserverWaitsForEver,
-    /// Without a leader, nobody finds a voter that has moved.
+    /// A voter that has changed its address cannot be found while there is no leader.
     MovedVotersLost,
-    /// An advertised address counts although nobody has reached it.
+    /// An advertised address is accepted before any connection to it has succeeded.
     UnreachedAddressCounts,
-    /// Each node removes tombstones by the age of its own snapshots.
+    /// Each node expires tombstones independently, based on the age of its own snapshots.
     DeletionsExpireAlone,
-    /// A follower removes old records by its own policy and clock.
+    /// A follower expires records independently, based on its own policy and clock.
     FollowerExpires,
-    /// A leader removes old records by its own clock alone.
+    /// A leader expires records without checking its clock against the majority's.
     ClockUnchecked,
     /// A damaged snapshot is neither reported nor replaced.
     SnapshotNeverRepaired,
-    /// A leader takes no notice of conditions.
+    /// A leader ignores the conditions of conditional writes.
     ConditionsIgnored,
-    /// A majority of empty voters begins a quorum that should wait for all of them.
+    /// A majority of empty voters bootstraps a quorum that should wait for all voters.
     MajorityFounds,
     /// The names of quorums are not compared.
     NameIgnored,
-    /// A node that joins votes before a leader has admitted it.
+    /// A joining node votes before a leader has admitted it.
     JoinerVotes,
-    /// The gap after a backup does not follow the clock.
+    /// The offset gap after a restore is not derived from the clock.
     GapIgnoresClock,
-    /// A leader takes its own epoch for the gap, and not that of the first record.
+    /// A leader derives the offset gap after a restore from its own epoch instead of the first
+    /// record's.
     GapOfLastLeader,
-    /// A voter drops its log before it has stored the agreed gap.
+    /// A restored voter discards its log before it has persisted the agreed offset gap.
     GapNotStored,
-    /// One voter with a wrong clock can decide the gap.
+    /// A single voter with a wrong clock can determine the offset gap after a restore.
     GapOfAnyClock,
 }
 
 impl Mutant {
-    /// All of them.
+    /// All mutants.
     pub const ALL: [Self; 55] = [
         Self::VoteNotPersisted,
         Self::VoteBeforeFlush,
@@ -181,7 +185,7 @@ impl Mutant {
         Self::GapOfAnyClock,
     ];
 
-    /// Whether it can only be made where Fetches are pipelined.
+    /// Returns whether the mutant requires pipelined Fetches.
     pub(crate) fn needs_pipeline(self) -> bool {
         matches!(
             self,
@@ -193,19 +197,19 @@ impl Mutant {
         )
     }
 
-    /// Whether it shows only where processes are not told apart: what comes late from a lost disk
-    /// is refused for the start that sent it.
-    pub(crate) fn needs_nameless_processes(self) -> bool {
+    /// Returns whether the mutant is detectable only with process identities disabled. Otherwise a
+    /// delayed message from before a disk loss is already rejected because of its start id.
+    pub(crate) fn needs_process_ids_ignored(self) -> bool {
         self == Self::EndedSessionCounts
     }
 
-    /// Whether it can only be made where the voters are fixed: where the log names them, it names
-    /// their directories as well.
+    /// Returns whether the mutant requires a static voter set. A voter set in the log includes
+    /// directory ids, which mask the bug.
     pub(crate) fn needs_fixed_voters(self) -> bool {
         matches!(self, Self::StrayHeard | Self::OtherVotersHeard)
     }
 
-    /// The mistake that snapshots are made with for it.
+    /// Returns the corresponding bug in the snapshot code, if the mutant is implemented there.
     pub(crate) fn in_snapshots(self) -> Option<SnapshotMutant> {
         match self {
             Self::TrimmedTooEarly => Some(SnapshotMutant::NotFlushed),
@@ -217,7 +221,8 @@ impl Mutant {
         }
     }
 
-    /// The mistake that replicas make when they decide which records go.
+    /// Returns the corresponding bug in the replica's cleanup code, if the mutant is implemented
+    /// there.
     pub(crate) fn in_cleanup(self) -> Option<CleanupMutant> {
         match self {
             Self::DeletionsExpireAlone => Some(CleanupMutant::DeletionsExpireAlone),
@@ -227,7 +232,7 @@ impl Mutant {
         }
     }
 
-    /// The mistake that the core has to make for it, if it is the core's.
+    /// Returns the corresponding bug in the Raft core, if the mutant is implemented there.
     pub(crate) fn in_core(self) -> Option<CoreMutant> {
         match self {
             Self::CommitsOldEpoch => Some(CoreMutant::CommitsOldEpoch),

@@ -1,18 +1,21 @@
-//! The simulator's checkers over real processes: voters on this machine that are killed, stopped,
-//! cut off from each other and told to hand over, while clients write and read.
+//! Applies the simulator's checkers to real processes. Voters on the local machine are killed,
+//! suspended, partitioned and asked to transfer leadership while clients write and read.
 //!
-//! It goes in rounds. In each, things go wrong for a while as a seed says; then everything heals,
-//! and the quorum has to get on; at last all processes end, and what their disks hold is compared.
-//! The schedule repeats with the seed. What the processes make of it does not.
+//! A run consists of rounds, each with three steps:
+//!
+//! 1. Faults are injected according to a seeded plan.
+//! 2. All faults are healed. The quorum must commit, keep its leader and catch up.
+//! 3. All processes are stopped, and the logs on their disks are compared.
+//!
+//! The seed reproduces the fault schedule, but not the timing of the processes.
 
 mod clients;
 mod disks;
-mod judge;
 mod operator;
+mod verifier;
 mod watch;
 
 use clients::{Clients, Server};
-use judge::Judge;
 use operator::Operator;
 use quorate_raft::{Epoch, Offset};
 use quorate_sim::checkers::Violation;
@@ -25,6 +28,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use verifier::Verifier;
 use watch::Watch;
 
 const ANY: [Fault; 11] = [
@@ -50,16 +54,16 @@ const OF_LEADER: [Fault; 6] = [
     Fault::Transfer,
 ];
 
-/// How long things go wrong in a round, at most.
+/// The maximum duration of fault injection in one round.
 const FAULTS: Duration = Duration::from_secs(30);
-/// What the rest of a round takes.
+/// The expected duration of a round after fault injection ends.
 const REST: Duration = Duration::from_secs(6);
-/// Ten election timeouts: within so long after the last fault a leader has to commit, and within so
-/// long again all voters have to have everything.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How long nobody may be elected then.
+/// The timeout for each recovery step, such as a leader committing or all voters catching up.
+/// Equals ten election timeouts.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the leader must remain stable after the quorum has recovered.
 const CALM: Duration = Duration::from_secs(3);
-/// Between two looks.
+/// The polling interval of the main loop.
 const TICK: Duration = Duration::from_millis(5);
 
 #[derive(clap::Args)]
@@ -90,7 +94,7 @@ pub(crate) struct Arguments {
 /// Why a run ended early.
 enum Failure {
     Broken(Violation),
-    /// Something that is no fault of the quorum's.
+    /// An error in the test harness rather than in the quorum.
     Trouble(Box<dyn Error>),
 }
 
@@ -100,18 +104,18 @@ impl From<Box<dyn Error>> for Failure {
     }
 }
 
-/// Runs a quorum and judges it.
+/// Runs a quorum of real processes under faults, and returns the first violation, if any.
 ///
 /// # Errors
-/// If it cannot be run. A broken promise is no error, but what comes back.
+/// Fails if the test harness cannot run the quorum.
 pub(crate) fn run(arguments: &Arguments) -> Result<Option<Violation>, Box<dyn Error>> {
     let name = format!("quorate-real-{}", std::process::id());
     let directory = arguments.dir.join(name);
     let start = Instant::now();
-    let mut course = Course::begin(arguments, &directory)?;
-    let outcome = course.run(Duration::from_secs_f64(60.0 * arguments.minutes));
-    println!("{}", course.summary(start.elapsed()));
-    drop(course);
+    let mut harness = Harness::begin(arguments, &directory)?;
+    let outcome = harness.run(Duration::from_secs_f64(60.0 * arguments.minutes));
+    println!("{}", harness.summary(start.elapsed()));
+    drop(harness);
     let violation = match outcome {
         Ok(()) => None,
         Err(Failure::Broken(violation)) => Some(violation),
@@ -125,9 +129,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Option<Violation>, Box<dyn Er
     Ok(violation)
 }
 
-struct Course {
+struct Harness {
     operator: Operator,
-    judge: Arc<Judge>,
+    verifier: Arc<Verifier>,
     watch: Watch,
     servers: Vec<Server>,
     batches: Arc<Mutex<Batches>>,
@@ -137,24 +141,24 @@ struct Course {
     faults: u32,
 }
 
-impl Course {
+impl Harness {
     fn begin(arguments: &Arguments, directory: &std::path::Path) -> Result<Self, Box<dyn Error>> {
-        let judge = Arc::new(Judge::new(usize::from(arguments.voters)));
+        let verifier = Arc::new(Verifier::new(usize::from(arguments.voters)));
         let voters = Voters::format(Layout {
             program: arguments.quorate.as_deref(),
             directory,
             voters: arguments.voters,
-            network: Some(Network::overheard_by(judge.clone())),
+            network: Some(Network::overheard_by(verifier.clone())),
             settings: &[],
             flush_method: None,
         })?;
-        judge.look_into(voters.ids().map(|id| (id, voters.log_dir(id))).collect());
+        verifier.set_log_dirs(voters.ids().map(|id| (id, voters.log_dir(id))).collect());
         let servers: Vec<Server> = voters.ids().map(|id| (id, voters.port(id))).collect();
         let mut rng = Rng::new(arguments.seed);
         Ok(Self {
-            operator: Operator::new(voters, Arc::clone(&judge)),
-            watch: Watch::start(&servers, &judge),
-            judge,
+            operator: Operator::new(voters, Arc::clone(&verifier)),
+            watch: Watch::start(&servers, &verifier),
+            verifier,
             servers,
             batches: Arc::new(Mutex::new(Batches::new(rng.fork()))),
             rng,
@@ -178,14 +182,15 @@ impl Course {
     fn round(&mut self, length: Duration) -> Result<(), Failure> {
         self.rounds += 1;
         self.operator.start_all()?;
-        let mut clients = Clients::start(&self.servers, &self.judge, &self.batches, &mut self.rng);
-        let outcome = self.live(length, &mut clients);
+        let mut clients =
+            Clients::start(&self.servers, &self.verifier, &self.batches, &mut self.rng);
+        let outcome = self.run_phases(length, &mut clients);
         clients.stop();
         outcome?;
-        // Not always with a chance to tidy up.
+        // Cover both crashes and graceful shutdowns.
         let signal = self.rng.pick(&[Signal::KILL, Signal::TERM]);
         let logs = self.operator.end_all(signal)?;
-        self.judge.on_rest(&logs);
+        self.verifier.check_final_logs(&logs);
         self.check()?;
         let end = logs
             .values()
@@ -195,31 +200,32 @@ impl Course {
         Ok(())
     }
 
-    fn live(&mut self, length: Duration, clients: &mut Clients) -> Result<(), Failure> {
+    fn run_phases(&mut self, length: Duration, clients: &mut Clients) -> Result<(), Failure> {
         self.wait_for_commit()?;
-        self.suffer(length)?;
+        self.inject_faults(length)?;
         self.operator.heal()?;
         self.say("everything heals");
-        self.wait("not all voters started again", |course| {
-            course.operator.is_whole().then_some(())
+        self.wait("not all voters started again", |harness| {
+            harness.operator.is_healed().then_some(())
         })?;
         let epoch = self.wait_for_commit()?;
-        self.stay_calm(epoch)?;
+        self.check_stable_leader(epoch)?;
         clients.stop_producing();
-        self.wait("not all voters caught up", |course| {
-            course.watch.end_of_all()
+        self.wait("not all voters caught up", |harness| {
+            harness.watch.end_of_all()
         })?;
         Ok(())
     }
 
-    /// Lets things go wrong.
-    fn suffer(&mut self, length: Duration) -> Result<(), Failure> {
+    /// Injects faults for the duration `length`.
+    fn inject_faults(&mut self, length: Duration) -> Result<(), Failure> {
         let start = Instant::now();
         let until = Nanos::try_from(length.as_nanos()).unwrap_or(Nanos::MAX);
         let mut plan = plan_of(&ANY, &OF_LEADER, &mut self.rng, until)
             .into_iter()
             .peekable();
-        // The first time they only remember how it was.
+        // The first simulated power failure only copies the logs. The second rolls back to the
+        // copies.
         let mut lapses = if self.forgetful { 2 } else { 0 };
         let mut next_lapse = length / 4;
         while start.elapsed() < length || lapses > 0 {
@@ -242,18 +248,18 @@ impl Course {
         Ok(())
     }
 
-    /// Waits until a client is told of a commit that a leader is in office to answer for.
+    /// Waits until another batch is acknowledged and a leader is known. Returns the leader's epoch.
     fn wait_for_commit(&mut self) -> Result<Epoch, Failure> {
-        let before = self.judge.seen().acknowledged;
-        self.wait("no batch of any client was committed", |course| {
-            let has_more = course.judge.seen().acknowledged > before;
-            let leader = course.watch.leader().filter(|_| has_more)?;
+        let before = self.verifier.seen().acknowledged;
+        self.wait("no batch of any client was committed", |harness| {
+            let has_more = harness.verifier.seen().acknowledged > before;
+            let leader = harness.watch.leader().filter(|_| has_more)?;
             Some(leader.leader_epoch)
         })
     }
 
-    /// In good conditions nobody is elected.
-    fn stay_calm(&mut self, from: Epoch) -> Result<(), Failure> {
+    /// Checks that no new leader is elected for the duration [`CALM`].
+    fn check_stable_leader(&mut self, from: Epoch) -> Result<(), Failure> {
         let end = Instant::now() + CALM;
         while Instant::now() < end {
             self.tick()?;
@@ -279,7 +285,7 @@ impl Course {
             if let Some(found) = look(self) {
                 return Ok(found);
             }
-            if start.elapsed() > PATIENCE {
+            if start.elapsed() > TIMEOUT {
                 let waited_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
                 let what = format!("{what}; the leader says {:?}", self.watch.leader());
                 return Err(Failure::Broken(Violation::Stuck { waited_ms, what }));
@@ -289,21 +295,21 @@ impl Course {
 
     fn tick(&mut self) -> Result<(), Failure> {
         sleep(TICK);
-        self.operator.attend()?;
+        self.operator.poll()?;
         self.check()
     }
 
     fn check(&self) -> Result<(), Failure> {
-        self.judge.verdict().map_err(Failure::Broken)
+        self.verifier.first_violation().map_err(Failure::Broken)
     }
 
     fn say(&self, what: &str) {
-        let ms = self.judge.now() / MS;
+        let ms = self.verifier.now() / MS;
         println!("{:4}.{:03} s: {what}", ms / 1000, ms % 1000);
     }
 
     fn summary(&self, took: Duration) -> String {
-        let seen = self.judge.seen();
+        let seen = self.verifier.seen();
         format!(
             "{} rounds in {:.0} s: {} faults, {} epochs with a leader, {} votes, {} batches \
              acknowledged, {} shown to readers, {} answers that said where the log ends, {} logs \

@@ -1,5 +1,5 @@
-//! What a seed decides before the run begins: the quorum, its timeouts, its network, its disks, its
-//! load, and what goes wrong. And how a run is made smaller than its seed has it.
+//! The parameters that a seed determines before a run starts: quorum size, timeouts, network,
+//! disks, load and faults. Also defines the overrides used to minimize a run.
 
 use crate::faults::plan::{Planned, plan};
 use crate::mutant::Mutant;
@@ -8,111 +8,114 @@ use crate::world::queue::{MS, Nanos, S, US};
 use quorate_raft::{Founding, HandOver, NodeId, SlowDisk};
 use std::fmt;
 
-/// Bytes a second from which on a response counts as arriving, for the nodes of a run. Their
-/// batches are small, and so is this.
+/// The minimum transfer rate, in bytes per second, at which a node considers a response to be
+/// making progress. It is low because simulated batches are small.
 pub(crate) const RATE_MIN: u64 = 4_000;
 
-/// Everything about a run that its seed decides at once.
+/// The parameters of a simulation run, normally derived from a seed.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// The seed.
+    /// The seed for all random choices in the run.
     pub seed: u64,
-    /// Voters: ids from 1.
+    /// The number of voters. Their ids start at 1.
     pub voters: usize,
-    /// Observers: ids behind the voters'.
+    /// The number of observers. Their ids follow the voters' ids.
     pub observers: usize,
-    /// How the first voters are formatted.
+    /// How the initial voters are formatted.
     pub first_command: FirstCommand,
-    /// Nodes look for a leader at nameless bootstrap servers instead of the voters they know.
+    /// Whether nodes discover the leader through bootstrap servers instead of the known voters.
     pub bootstrap: bool,
-    /// What goes wrong, in order of time.
+    /// The planned faults, sorted by time.
     pub faults: Vec<Planned>,
-    /// Nothing goes wrong any more from then on.
+    /// The time at which fault injection ends.
     pub faults_until: Nanos,
-    /// The run ends then at the earliest, and has done enough by then.
+    /// The minimum duration of the run. Zero also disables the checks for minimum activity.
     pub ends_at: Nanos,
-    /// `controller.quorum.election.timeout.ms`; the other timeouts follow from it.
+    /// The value of `controller.quorum.election.timeout.ms`, from which the other timeouts are
+    /// derived.
     pub election_timeout_ms: u64,
-    /// `fetch.hw.linger.ms`.
+    /// The value of `fetch.hw.linger.ms`.
     pub fetch_hw_linger_ms: u64,
-    /// `fetch.pipeline.depth`.
+    /// The value of `fetch.pipeline.depth`.
     pub fetch_pipeline_depth: usize,
-    /// When a leader hands over for a reason of its own.
+    /// The policy for automatic leadership transfers.
     pub hand_over: HandOver,
-    /// A voter that knows no pre-votes, as Kafka's did before 4.0: requests for one fail.
+    /// The index of a voter that does not support pre-vote requests, like Kafka before 4.0.
     pub without_pre_vote: Option<usize>,
-    /// A voter whose configuration names no other voter, until everything heals.
+    /// The index of a voter that is misconfigured to list only itself until the faults end.
     pub lone_voter: Option<usize>,
-    /// The nodes run inside programs.
+    /// Whether the nodes are embedded in applications.
     pub is_embedded: bool,
-    /// How long messages take.
+    /// The distribution of message latency.
     pub network: Delays,
-    /// Messages of 1000 whose connection breaks.
+    /// The probability, per mille, that a message's connection breaks.
     pub breaks_per_mille: u64,
-    /// Messages of 1000 that arrive twice.
+    /// The probability, per mille, that a message is duplicated.
     pub copies_per_mille: u64,
-    /// How much faster or slower than the true time a node's clock may be, in millionths.
+    /// The maximum drift of a node's monotonic clock, in parts per million.
     pub clock_drift_max: u64,
-    /// How long disk operations take.
+    /// The distribution of disk latency.
     pub disk: Delays,
-    /// To save a vote takes a tenth to a half of the election timeout, as on a disk with slow
-    /// fsyncs.
+    /// Whether persisting a vote takes an extra 10 % to 50 % of the election timeout, as on a disk
+    /// with slow fsyncs.
     pub has_slow_votes: bool,
-    /// How long a loop takes to look at its inbox.
+    /// The distribution of the delay before a busy event loop handles new input.
     pub turn: Delays,
-    /// Bytes of records in a response to a Fetch.
+    /// The maximum size of the records in a response to a replica's Fetch.
     pub fetch_max_bytes: i32,
-    /// Bytes of a segment.
+    /// The size of a log segment.
     pub segment_bytes: u64,
-    /// Log between two snapshots, at least.
+    /// The minimum number of log bytes between two snapshots.
     pub snapshot_interval: u64,
-    /// How long snapshots keep records that delete a key.
+    /// How long snapshots retain tombstones.
     pub tombstones_ms: i64,
-    /// Bytes of a group.
+    /// The maximum size of a write group.
     pub group_bytes_max: usize,
     /// Bytes of flushed batches that a replica keeps in memory.
     pub tail_bytes: usize,
-    /// Producers.
+    /// The number of non-idempotent producers.
     pub clients: usize,
-    /// Idempotent producers.
+    /// The number of idempotent producers.
     pub idempotent_clients: usize,
-    /// Batches that all producers together want committed in a second. What they could not send
-    /// while there was no leader they send as soon as there is one.
+    /// The combined target rate of all producers, in batches per second. Producers catch up after a
+    /// period without a leader.
     pub commits_per_s: u64,
-    /// Consumers. The first one is slow.
+    /// The number of consumers. The first one is deliberately slow.
     pub readers: usize,
-    /// When the voters move into the log and begin to change. `None`: never.
+    /// The time at which a static voter set moves into the log and starts to change, or `None` for
+    /// no changes.
     pub voters_change_at: Option<Nanos>,
-    /// What the world does wrong on purpose.
+    /// The deliberate bug to inject, if any.
     pub mutant: Option<Mutant>,
 }
 
-/// How the first voters of a quorum are formatted.
+/// How the initial voters of a quorum are formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FirstCommand {
-    /// The configuration lists them.
+    /// The configuration lists a static voter set.
     FixedVoters,
-    /// `--standalone` on node 1. The operator adds the others.
+    /// Node 1 is formatted with `--standalone`, and the operator adds the other voters later.
     Standalone,
-    /// `--initial-controllers`, which names each directory id.
+    /// The voters are formatted with `--initial-controllers`, which lists every directory id.
     InitialControllers,
-    /// `quorate start`: each node formats itself, and all listed voters begin the quorum together.
+    /// Each node formats itself through `quorate start`, and all listed voters bootstrap the quorum
+    /// together.
     Start,
 }
 
-/// How long something takes: mostly `usual`, now and then up to `long`.
+/// A latency distribution: uniform within `usual`, with occasional outliers up to `long`.
 #[derive(Clone, Copy, Debug)]
 pub struct Delays {
-    /// Bounds of the usual case.
+    /// The minimum and maximum of a normal delay.
     pub usual: (Nanos, Nanos),
-    /// Upper bound of the unusual one.
+    /// The maximum delay of an outlier.
     pub long: Nanos,
-    /// Unusual cases of 1000.
+    /// The probability, per mille, of an outlier.
     pub long_per_mille: u64,
 }
 
 impl Delays {
-    /// One delay.
+    /// Samples a delay.
     pub fn next(self, rng: &mut Rng) -> Nanos {
         if rng.chance(self.long_per_mille) {
             return rng.between(self.usual.1, self.long);
@@ -120,7 +123,7 @@ impl Delays {
         rng.between(self.usual.0, self.usual.1)
     }
 
-    /// The same without unusual cases.
+    /// Returns this distribution without outliers.
     #[must_use]
     pub fn healthy(self) -> Self {
         Self {
@@ -130,15 +133,15 @@ impl Delays {
     }
 }
 
-/// A run has at least so many commits in each second, on average.
+/// The minimum average number of commits per second in a run.
 pub const COMMITS_PER_S_MIN: u64 = 50;
-/// As many commits a second as nobody does: whatever a producer is to send is overdue.
+/// An unattainable commit rate, which makes producers send as fast as they can.
 pub const FULL_LOAD: u64 = 1_000_000;
-/// A run has at least so many times another leader than before.
+/// The minimum number of leader changes in a run with faults.
 pub const LEADER_CHANGES_MIN: u64 = 3;
 
 impl Scenario {
-    /// What `seed` stands for.
+    /// Derives a scenario from `seed`.
     #[must_use]
     pub fn of(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
@@ -201,23 +204,23 @@ impl Scenario {
         }
     }
 
-    /// The node that is to lead rather than others, if it is a voter.
+    /// Returns the id of the preferred leader, if one is configured. The node need not be a voter.
     pub(crate) fn preferred_voter(&self) -> Option<NodeId> {
         let preferred = self.hand_over.priorities.first();
         preferred.map(|(id, _)| *id)
     }
 
-    /// Three voters with the default timeouts, and nothing goes wrong for so long: nobody has a
-    /// reason to stand for election after the first leader.
+    /// Creates a fault-free scenario with three voters and default timeouts. The first leader must
+    /// keep leading for the whole `duration`.
     #[must_use]
     pub fn healthy(seed: u64, duration: Nanos, at_full_load: bool) -> Self {
-        let mut sick = Self::of(seed);
+        let mut base = Self::of(seed);
         if at_full_load {
-            (sick.clients, sick.commits_per_s) = (16, FULL_LOAD);
-            // It is what bounds them.
-            sick.disk.usual = (2 * MS, 4 * MS);
-            // Thousands of tiny ones say nothing new, and take long.
-            sick.segment_bytes = 4 << 20;
+            (base.clients, base.commits_per_s) = (16, FULL_LOAD);
+            // Disk latency is what limits the commit rate.
+            base.disk.usual = (2 * MS, 4 * MS);
+            // Thousands of tiny segments would slow the run without adding coverage.
+            base.segment_bytes = 4 << 20;
         }
         Self {
             voters: 3,
@@ -232,16 +235,16 @@ impl Scenario {
             lone_voter: None,
             voters_change_at: None,
             first_command: FirstCommand::FixedVoters,
-            network: sick.network.healthy(),
+            network: base.network.healthy(),
             breaks_per_mille: 0,
             copies_per_mille: 0,
-            disk: sick.disk.healthy(),
+            disk: base.disk.healthy(),
             has_slow_votes: false,
-            ..sick
+            ..base
         }
     }
 
-    /// The same with less in it.
+    /// Returns this scenario with the overrides in `cut` applied.
     #[must_use]
     pub fn cut_to(mut self, cut: &Cut) -> Self {
         self.voters = cut.voters.unwrap_or(self.voters);
@@ -258,14 +261,15 @@ impl Scenario {
         self
     }
 
-    /// The voter that names no other one, if the others are a majority without it.
+    /// Returns the index of the voter that lists only itself, provided that the others form a
+    /// majority without it.
     pub(crate) fn lone_voter(&self) -> Option<usize> {
         self.lone_voter
-            .filter(|_| self.voters >= 3 && !self.has_nameless_processes())
+            .filter(|_| self.voters >= 3 && !self.ignores_process_ids())
     }
 
-    /// Whether the configuration must name the voters for the whole run. A lone voter knows no
-    /// others, and they cannot tell it.
+    /// Returns whether the voter set must stay static for the whole run. Some mutants need this, as
+    /// does a voter that lists only itself and so cannot learn of changes.
     fn needs_fixed_voters(&self) -> bool {
         self.lone_voter().is_some() || self.mutant.is_some_and(Mutant::needs_fixed_voters)
     }
@@ -273,14 +277,14 @@ impl Scenario {
     pub(crate) fn first_command(&self) -> FirstCommand {
         match self.mutant {
             Some(Mutant::MajorityFounds) if self.lone_voter().is_none() => FirstCommand::Start,
-            _ if self.needs_fixed_voters() || self.has_nameless_processes() => {
+            _ if self.needs_fixed_voters() || self.ignores_process_ids() => {
                 FirstCommand::FixedVoters
             }
             _ => self.first_command,
         }
     }
 
-    /// Which voters without records may begin the quorum.
+    /// Returns the rule for which voters with empty logs may bootstrap the quorum.
     pub(crate) fn founding(&self) -> Founding {
         match self.first_command() {
             FirstCommand::Start => Founding::All,
@@ -289,7 +293,7 @@ impl Scenario {
         }
     }
 
-    /// When the operator begins to change voters and policies.
+    /// Returns the time at which the operator starts changing voters and policies, if ever.
     pub(crate) fn voters_change_at(&self) -> Option<Nanos> {
         let at = self
             .voters_change_at
@@ -300,40 +304,45 @@ impl Scenario {
         })
     }
 
-    /// How long tombstones must stay in true time. Clocks run fast by up to a hundredth.
+    /// Returns the guaranteed tombstone retention in true time, allowing for clocks that run up to
+    /// 1 % fast.
     pub(crate) fn promised_tombstones_ms(&self) -> i64 {
         self.tombstones_ms * 98 / 100
     }
 
-    /// Whether only ids count, not even directories. There are no strays then.
-    pub(crate) fn has_nameless_processes(&self) -> bool {
-        self.mutant.is_some_and(Mutant::needs_nameless_processes)
+    /// Returns whether process identities are disabled, so that peers are identified by node id
+    /// alone. Such runs have no stray processes.
+    pub(crate) fn ignores_process_ids(&self) -> bool {
+        self.mutant.is_some_and(Mutant::needs_process_ids_ignored)
     }
 
-    /// Voters and observers.
+    /// Returns the total number of voters and observers.
     #[must_use]
     pub fn nodes(&self) -> usize {
         self.voters + self.observers
     }
 
-    /// `controller.quorum.fetch.timeout.ms`, in Kafka's proportion to the election timeout.
+    /// Returns `controller.quorum.fetch.timeout.ms`, which is twice the election timeout, as in
+    /// Kafka's defaults.
     #[must_use]
     pub fn fetch_timeout_ms(&self) -> u64 {
         2 * self.election_timeout_ms
     }
 
-    /// Whether the fetch timeout is the default, and thus only an upper bound.
+    /// Returns whether voters may detect a silent leader before the fetch timeout expires, as they
+    /// do when that timeout is not configured.
     pub(crate) fn notices_silence(&self) -> bool {
         self.fetch_timeout_ms() == 2000 && self.mutant.is_none()
     }
 
-    /// Whether the nodes have guards, and the rules move into the log.
+    /// Returns whether the run uses access control, with ACL rules stored in the log.
     pub(crate) fn has_rules(&self) -> bool {
         self.seed % 4 == 3 && self.mutant.is_none()
     }
 }
 
-/// Half of all quorums have leaders that stay long enough to be left alone.
+/// Chooses a leadership transfer policy. Half of the runs use the default, and the rest use a short
+/// minimum term and possibly a preferred leader.
 fn hand_over(rng: &mut Rng) -> HandOver {
     if rng.chance(500) {
         return HandOver::default();
@@ -346,21 +355,22 @@ fn hand_over(rng: &mut Rng) -> HandOver {
     }
 }
 
-/// What of a seed's run is left, for one that fails to be read easily. `None`: as the seed has it.
+/// Overrides that reduce a scenario so that its failure is easier to analyze. A `None` field keeps
+/// the scenario's value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cut {
-    /// Voters.
+    /// The number of voters.
     pub voters: Option<usize>,
-    /// Observers.
+    /// The number of observers.
     pub observers: Option<usize>,
-    /// When the last fault is over, in ms.
+    /// The time at which fault injection ends, in ms.
     pub faults_until_ms: Option<u64>,
-    /// The numbers of the faults that happen.
+    /// The indices of the planned faults to keep.
     pub faults: Option<Vec<usize>>,
 }
 
 impl fmt::Display for Cut {
-    /// As the options of the command that repeats the run.
+    /// Formats the overrides as command-line options of `quorate-sim`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(voters) = self.voters {
             write!(f, " --voters {voters}")?;

@@ -1,14 +1,28 @@
-//! Everything there is in a run, and its clock: takes the next event, lets it happen, and stops
-//! when a promise is broken or the run is over.
+//! The state of a run and its discrete-event loop.
 //!
-//! What nodes do in their turns is `turn.rs`, how they start and end `lives.rs`, what they say to
-//! each other `messages.rs`, what their disks do `disk_io.rs`, what clients do `clients.rs`, what
-//! goes wrong `faults.rs`, and what has to become of it in the end `phases.rs`.
+//! [`World`] owns the nodes, the network, the clients and the checkers. Each step advances
+//! simulated time to the next queued [`Event`] or node deadline. Events put input into a node's
+//! inbox. The node then runs one iteration of its event loop, whose output is reported to the
+//! checkers and becomes new events. The run ends at the first violation, or when all nodes have
+//! converged.
+//!
+//! Each start of a node begins a new *incarnation*. Events for a particular process carry its
+//! incarnation number, and are dropped if the node has restarted since.
+//!
+//! The methods of `World` are grouped by subject:
+//!
+//! - `iteration.rs`: one iteration of a node's event loop
+//! - `lifecycle.rs`: starts, crashes and disk replacement
+//! - `messages.rs`: messages between nodes
+//! - `disk_io.rs`: disk I/O
+//! - `phases.rs`: the phases of a run and the final checks
+//! - `clients.rs` and `faults.rs`: the workload and fault injection
 
 pub(crate) mod clocks;
 pub(crate) mod disk;
 pub(crate) mod disk_io;
-pub(crate) mod lives;
+pub(crate) mod iteration;
+pub(crate) mod lifecycle;
 pub(crate) mod messages;
 pub(crate) mod network;
 pub(crate) mod node;
@@ -17,15 +31,14 @@ pub(crate) mod queue;
 pub(crate) mod service;
 pub(crate) mod setup;
 pub(crate) mod snapshots;
-pub(crate) mod turn;
 pub(crate) mod voter_sets;
 
-use crate::beginnings;
+use crate::bootstrap;
 use crate::checkers::{
     Acknowledged, Committed, Contents, DurableLog, History, Kept, Keys, Leaders, Leaderships, OpId,
     Reads, States, Violation, Votes,
 };
-use crate::clients::administrator::Rights;
+use crate::clients::administrator::Permissions;
 use crate::clients::change::Change;
 use crate::clients::key_clients::KeyClients;
 use crate::clients::program::Program;
@@ -40,89 +53,90 @@ use crate::world::clocks::Clocks;
 use crate::world::network::{ExchangeId, Network};
 use crate::world::node::{GroupStep, Input, Node};
 use crate::world::queue::{MS, Nanos, Queue, S};
-use crate::world::setup::{Claim, first_voters, formatted_disk, id_of};
+use crate::world::setup::{NodeConfig, first_voters, formatted_disk, id_of};
 use crate::world::voter_sets::VoterSets;
 use quorate_raft::{ReplicaKey, RequestFailure, Role};
 use std::collections::BTreeMap;
 
-/// Something that happens at a time.
+/// An event scheduled in simulated time.
 pub(crate) enum Event {
     /// A request arrives.
     Request(ExchangeId),
     /// A response arrives.
     Answer(ExchangeId),
-    /// A part of a response arrives, and so many bytes of it are still to come.
+    /// A packet of a throttled response arrives. Holds the number of bytes outstanding before it.
     Packet(ExchangeId, u64),
-    /// Whoever asked learns that no response will come.
+    /// A request fails, and its sender is notified.
     Broken(ExchangeId, RequestFailure),
-    /// Something of a client, or of a broken connection, arrives.
+    /// A delayed input reaches a node's inbox.
     Arrives {
         node: usize,
-        life: Option<u64>,
+        incarnation: Option<u64>,
         input: Input,
     },
-    /// The group on its way to the disk goes on.
+    /// An in-flight write group performs its next I/O step.
     Group {
         node: usize,
-        life: u64,
+        incarnation: u64,
         step: GroupStep,
     },
-    /// The background thread carries its task out, or reports it.
+    /// A node's background thread executes its task, or reports the result if `is_done` is set.
     Background {
         node: usize,
-        life: u64,
+        incarnation: u64,
         is_done: bool,
     },
     /// A node starts.
     Start(usize),
-    /// A client's timer.
+    /// A producer's send timer fires.
     Client(usize),
-    /// A program makes calls.
+    /// The application on a random node issues state machine calls.
     Call,
-    /// The state of this node takes its orders, in this life.
+    /// A state machine executes its queued work. Holds the node's index and incarnation.
     Apply(usize, u64),
-    /// A reader's timer.
+    /// A reader's fetch timer fires.
     Reader(usize),
-    /// Somebody looks for clients that wait for ever.
+    /// The periodic check for timed-out client requests runs.
     Sweep,
-    /// The stray of this life is stopped.
+    /// The stray process with this incarnation number is stopped.
     EndStray(u64),
-    /// A full disk has room again.
-    MakeRoom(usize),
-    /// The operator looks at a node that lost its disk.
+    /// A node's full disk regains free space.
+    FreeDiskSpace(usize),
+    /// The operator takes the next step in replacing a node's lost disk.
     Operator(usize),
     /// The operator changes the voters.
     Voters,
-    /// Something goes wrong.
+    /// A planned fault fires.
     Fault(Planned),
     /// The next step of a fault.
-    Sequel(Sequel),
-    /// Nothing goes wrong any more.
+    FollowUp(FollowUp),
+    /// Fault injection ends.
     Heal,
-    /// Looks whether the quorum got on since.
+    /// The periodic check of the quorum's recovery runs.
     Watch,
 }
 
-/// A later step of a fault. Numbers are nodes.
+/// A follow-up step of a multi-step fault. The `usize` fields are node indices.
 #[derive(Clone, Debug)]
-pub(crate) enum Sequel {
-    /// A lull begins.
-    Lull,
-    /// Looks whether the quorum has committed in the lull.
+pub(crate) enum FollowUp {
+    /// A quiet period begins, in which transient faults pause until the quorum commits.
+    QuietPeriod,
+    /// The simulator checks whether the quorum has committed during the quiet period.
     Probe,
     /// The operator asks for a change.
     Change(Change),
     /// The process hangs.
     Hang(usize),
-    /// The node stops, and misses a change of the policy.
+    /// The node crashes and misses a change of the cleanup policy.
     MissPolicy(usize),
-    /// Somebody empties the disk and runs the first command again.
+    /// The node's disk is wiped and reformatted with the original command.
     Wipe(usize),
-    /// The operator stops a node that was formatted again and has begun no history.
+    /// The operator stops a wiped node that became a follower instead of forming its own quorum.
     EndSecondHistory,
-    /// The node gets the current release again.
+    /// A downgraded node returns to the current release.
     NewRelease(usize),
-    /// The node has stopped in this life, because the log needs the new version of its state.
+    /// A node that stopped because its application is outdated restarts with the new version. Holds
+    /// its index and incarnation.
     NewProgram(usize, u64),
     /// The wall clock is corrected.
     SetClock(usize),
@@ -141,25 +155,25 @@ pub(crate) struct Checkers {
     pub(crate) reads: Reads,
     pub(crate) kept: Kept,
     pub(crate) keys: Keys,
-    /// By node.
+    /// The durability model of each node's log, by node index.
     pub(crate) logs: Vec<DurableLog>,
-    /// Of disks that were lost and replaced. What a voter had acknowledged counts until it is
-    /// removed: its loss is one of the failures that the quorum survives.
+    /// The logs of lost and replaced disks. A voter's acknowledgements count until it is removed,
+    /// because a disk loss is a failure that the quorum must tolerate.
     pub(crate) lost: BTreeMap<ReplicaKey, DurableLog>,
 }
 
-/// A run under way.
+/// The complete state of a simulation run.
 pub(crate) struct World {
     pub(crate) scenario: Scenario,
-    /// It takes the place of Kafka's clients.
+    /// The simulated application in a state machine run, where it replaces the Kafka clients.
     pub(crate) program: Option<Program>,
     pub(crate) now: Nanos,
     pub(crate) rng: Rng,
     pub(crate) queue: Queue<Event>,
-    /// When each node looks at its inbox and its deadlines, [`NEVER`] for not at all. Beside the
-    /// queue, since most of these times are put off before they come.
-    pub(crate) turns: Vec<Nanos>,
-    /// Nodes whose turn it is now.
+    /// The time of each node's next iteration, or [`NEVER`]. Kept outside the event queue because
+    /// most of these deadlines are postponed before they expire.
+    pub(crate) wakeups: Vec<Nanos>,
+    /// The nodes that must run an iteration at the current time.
     pub(crate) ready: Vec<usize>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) network: Network,
@@ -167,26 +181,26 @@ pub(crate) struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) idempotent: Vec<Idempotent>,
     pub(crate) readers: Vec<Reader>,
-    /// The slow reader's way through the log, once the log is compacted.
+    /// The slow reader's current pass through the log, once the log is compacted.
     pub(crate) pass: Option<Pass>,
-    /// Requests of readers and of the operator so far.
-    pub(crate) questions: u64,
+    /// The counter from which requests get unique numbers.
+    pub(crate) last_request_id: u64,
     pub(crate) key_clients: KeyClients,
-    pub(crate) rights: Rights,
+    pub(crate) permissions: Permissions,
     pub(crate) member: crate::clients::member::GroupMember,
     /// The newest batch that a client knows to be committed.
     pub(crate) newest_acknowledged: Option<OpId>,
-    /// The leader is to hang when it has added this node to the voters.
+    /// The node whose addition to the voter set will make the leader hang.
     pub(crate) joining: Option<usize>,
-    /// The stray is a node that was formatted again and leads a quorum of its own.
+    /// Whether a wiped and reformatted node is running as a quorum of its own.
     pub(crate) has_second_history: bool,
     /// When a node last found damage in its log.
     pub(crate) read_fault_at: Option<Nanos>,
-    /// When a change of the voters or a repair was last seen under way after the faults.
+    /// The last time during recovery at which a voter change or a snapshot repair was in progress.
     pub(crate) changed_at: Nanos,
-    /// Everything heals at the end of this lull.
-    pub(crate) is_last_lull: bool,
-    /// Until then a leader may not know that another was elected.
+    /// Whether fault injection ends for good after the current quiet period.
+    pub(crate) is_last_quiet_period: bool,
+    /// The time from which leader leases are reliable again after a fault that invalidated them.
     pub(crate) leases_hold_from: Nanos,
     pub(crate) checkers: Checkers,
     pub(crate) voters: VoterSets,
@@ -195,14 +209,15 @@ pub(crate) struct World {
     pub(crate) trace: Trace,
 }
 
-/// A run has some million events; one with so many goes round in circles.
+/// The base limit on the events in a run, which detects a livelock. A normal run has a few million.
 const EVENTS_MAX: u64 = 10_000_000;
-/// The same, for each second that was asked for: three voters at full load make a third of it.
+/// The additional events allowed per second of requested duration. Three voters at full load use a
+/// third of this.
 const EVENTS_PER_S_MAX: u64 = 40_000;
-/// Of 1000 inputs, those that find a node's loop at work.
+/// The probability, per mille, that an input finds the node's event loop busy and is delayed.
 const BUSY_PER_MILLE: u64 = 250;
 
-/// A time that does not come.
+/// A sentinel time that is never reached.
 pub(crate) const NEVER: Nanos = Nanos::MAX;
 
 impl World {
@@ -212,7 +227,7 @@ impl World {
             .map(|index| new_node(index, &scenario, &mut rng))
             .collect();
         let network = Network::new(rng.fork(), &scenario);
-        // The place of a stray, which is there now and then.
+        // Reserve the last slot for a stray process.
         nodes.push(new_node(scenario.nodes(), &scenario, &mut rng.clone()));
         let checkers = Checkers {
             leaders: Leaders::default(),
@@ -235,7 +250,7 @@ impl World {
             program,
             now: 0,
             queue: Queue::new(),
-            turns: vec![NEVER; scenario.nodes() + 1],
+            wakeups: vec![NEVER; scenario.nodes() + 1],
             ready: Vec::new(),
             nodes,
             network,
@@ -243,17 +258,17 @@ impl World {
             clients: Vec::new(),
             idempotent: Vec::new(),
             readers: Vec::new(),
-            questions: 0,
+            last_request_id: 0,
             member: Default::default(),
             key_clients: KeyClients::default(),
-            rights: Rights::default(),
+            permissions: Permissions::default(),
             pass: None,
             newest_acknowledged: None,
             joining: None,
             changed_at: 0,
             has_second_history: false,
             read_fault_at: None,
-            is_last_lull: false,
+            is_last_quiet_period: false,
             leases_hold_from: 0,
             checkers,
             voters: VoterSets::default(),
@@ -295,39 +310,39 @@ impl World {
         }
     }
 
-    /// Lets everything happen until the run is over.
+    /// Runs the simulation to completion, including the final checks.
     ///
     /// # Errors
-    /// The first broken promise.
+    /// Returns the first violation.
     pub(crate) fn run(&mut self) -> Result<(), Violation> {
-        if self.scenario.mutant.is_some_and(Mutant::is_of_beginnings) {
-            return beginnings::run(&self.scenario, &mut self.stats, &mut self.trace);
+        if self.scenario.mutant.is_some_and(Mutant::is_bootstrap_only) {
+            return bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace);
         }
         let events_max = EVENTS_MAX + self.scenario.ends_at / S * EVENTS_PER_S_MAX;
         while self.phase != Phase::Over && self.step()? {
             self.stats.events += 1;
             assert!(self.stats.events < events_max, "the run does not end");
-            self.turn_ready_nodes()?;
-            self.disturb_founding()?;
+            self.run_ready_nodes()?;
+            self.inject_bootstrap_faults()?;
         }
         self.stats.simulated = self.now;
         self.check_final_logs()?;
         self.empty_all_but_one()?;
         let has_faults = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
         match has_faults && self.program.is_none() {
-            true => beginnings::run(&self.scenario, &mut self.stats, &mut self.trace),
+            true => bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace),
             false => Ok(()),
         }
     }
 
-    fn turn_ready_nodes(&mut self) -> Result<(), Violation> {
+    fn run_ready_nodes(&mut self) -> Result<(), Violation> {
         while let Some(node) = self.ready.pop() {
-            self.turn(node)?;
+            self.run_iteration(node)?;
         }
         Ok(())
     }
 
-    /// Lets everything happen for a while, and calls `check` after each event.
+    /// Advances the simulation by `time`, calling `check` after each event.
     pub(crate) fn run_for(
         &mut self,
         time: Nanos,
@@ -335,78 +350,92 @@ impl World {
     ) -> Result<(), Violation> {
         let end = self.now + time;
         while self.now < end && self.step()? {
-            self.turn_ready_nodes()?;
+            self.run_ready_nodes()?;
             check(self)?;
         }
         Ok(())
     }
 
-    /// Goes on to the next event or turn and lets it happen. `false`: there is none.
+    /// Advances time to the next event or node deadline and handles it. Returns false if nothing is
+    /// scheduled.
     fn step(&mut self) -> Result<bool, Violation> {
-        let turns = self.turns.iter().copied().enumerate();
-        let next = turns.min_by_key(|(_, at)| *at);
-        let (node, turn_at) = next.expect("there is a node");
-        let at = self.queue.next_at().map_or(turn_at, |at| at.min(turn_at));
+        let wakeups = self.wakeups.iter().copied().enumerate();
+        let next = wakeups.min_by_key(|(_, at)| *at);
+        let (node, wakeup_at) = next.expect("there is a node");
+        let at = self
+            .queue
+            .next_at()
+            .map_or(wakeup_at, |at| at.min(wakeup_at));
         assert!(at >= self.now, "time went back from {} to {at}", self.now);
         if at == NEVER {
             return Ok(false);
         }
         self.now = at;
-        if at == turn_at {
-            self.turns[node] = NEVER;
+        if at == wakeup_at {
+            self.wakeups[node] = NEVER;
             self.ready.push(node);
         } else if let Some(event) = self.queue.pop() {
-            self.happen(event)?;
+            self.handle_event(event)?;
         }
         Ok(true)
     }
 
-    fn happen(&mut self, event: Event) -> Result<(), Violation> {
+    fn handle_event(&mut self, event: Event) -> Result<(), Violation> {
         match event {
             Event::Request(id) => self.on_request_arrives(id),
             Event::Answer(id) => self.on_answer_arrives(id),
             Event::Packet(id, left) => self.on_packet(id, left),
             Event::Broken(id, failure) => self.on_broken(id, failure),
-            Event::Arrives { node, life, input } => {
-                if life.is_none_or(|life| life == self.nodes[node].life) {
-                    self.give(node, input);
+            Event::Arrives {
+                node,
+                incarnation,
+                input,
+            } => {
+                if incarnation.is_none_or(|incarnation| incarnation == self.nodes[node].incarnation)
+                {
+                    self.deliver(node, input);
                 }
             }
-            Event::Group { node, life, step } => return self.on_group_step(node, life, step),
+            Event::Group {
+                node,
+                incarnation,
+                step,
+            } => return self.on_group_step(node, incarnation, step),
             Event::Background {
                 node,
-                life,
+                incarnation,
                 is_done,
             } => {
-                return self.on_background(node, life, is_done);
+                return self.on_background(node, incarnation, is_done);
             }
             Event::Start(node) => return self.start(node),
             Event::Client(client) => self.on_client_timer(client),
             Event::Reader(reader) => self.on_reader_timer(reader),
             Event::Sweep => self.sweep(),
             Event::Call => return self.call(),
-            Event::Apply(node, life) => return self.run_state(node, life),
-            Event::EndStray(life) => self.end_stray(life),
-            Event::MakeRoom(node) => self.nodes[node].disk.limit_room(None),
+            Event::Apply(node, incarnation) => return self.run_state(node, incarnation),
+            Event::EndStray(incarnation) => self.end_stray(incarnation),
+            Event::FreeDiskSpace(node) => self.nodes[node].disk.limit_room(None),
             Event::Operator(node) => return self.operate(node),
             Event::Voters => self.operate_voters(),
             Event::Fault(planned) => self.fault(planned),
-            Event::Sequel(sequel) => return self.on_sequel(sequel),
+            Event::FollowUp(follow_up) => return self.on_follow_up(follow_up),
             Event::Heal => self.end_faults(),
             Event::Watch => return self.watch(),
         }
         Ok(())
     }
 
-    /// Puts something into a node's inbox, if it runs.
-    pub(crate) fn give(&mut self, node: usize, input: Input) {
+    /// Puts an input into a node's inbox and schedules an iteration. Drops the input if the node is
+    /// down.
+    pub(crate) fn deliver(&mut self, node: usize, input: Input) {
         if let Some(running) = &mut self.nodes[node].running {
             running.inbox.push_back(input);
             if running.inbox.len() > 1 {
-                // Its turn is on its way.
+                // An iteration is already scheduled.
                 return;
             }
-            // A loop that is busy takes what comes meanwhile together.
+            // Model a busy loop, which handles several inputs in one iteration.
             if self.rng.chance(BUSY_PER_MILLE) {
                 let delay = self.scenario.turn.next(&mut self.rng);
                 self.wake(node, self.now + delay);
@@ -416,29 +445,32 @@ impl World {
         }
     }
 
-    /// Gives a node that runs a turn at `at` or earlier.
+    /// Schedules an iteration of a running node for no later than `at`.
     pub(crate) fn wake(&mut self, node: usize, at: Nanos) {
         if self.nodes[node].running.is_some() {
-            self.turns[node] = self.turns[node].min(at);
+            self.wakeups[node] = self.wakeups[node].min(at);
         }
     }
 
-    /// A voter has forgotten when it heard its leader, or how long ago that was: it may elect
-    /// another one at once.
+    /// Suspends the lease checks for one fetch timeout. Used when a voter may elect a new leader
+    /// early, for example because a restart or a clock jump made it lose track of its last contact
+    /// with the leader.
     pub(crate) fn break_leases(&mut self) {
         let lease = self.scenario.fetch_timeout_ms() * MS;
         self.leases_hold_from = self.leases_hold_from.max(self.now + lease);
     }
 
-    /// Whether a leader must know whether it is replaced. Not where a voter knows no pre-votes: it
-    /// votes for another although it hears the leader. Nor where voters notice silence.
+    /// Returns whether leader leases are currently guaranteed.
+    ///
+    /// They never are if a voter lacks pre-vote support, because it grants votes while still in
+    /// contact with the leader, or if voters detect a silent leader before the fetch timeout.
     pub(crate) fn do_leases_hold(&self) -> bool {
         self.now >= self.leases_hold_from
             && self.scenario.without_pre_vote.is_none()
             && !self.scenario.notices_silence()
     }
 
-    /// The node that leads the newest epoch, if any does.
+    /// Returns the index of the leader with the highest epoch, if any.
     pub(crate) fn leader(&self) -> Option<usize> {
         let leads = |node: &Node| {
             let raft = node.running.as_ref()?.member.replica.raft();
@@ -452,7 +484,11 @@ impl World {
 }
 
 fn new_node(index: usize, scenario: &Scenario, rng: &mut Rng) -> Node {
-    let claim = Claim::rightful(scenario, id_of(index), 0);
-    let disk = formatted_disk(scenario, &claim);
-    Node::new(claim, disk, Clocks::new(rng, scenario.clock_drift_max))
+    let node_config = NodeConfig::new(scenario, id_of(index), 0);
+    let disk = formatted_disk(scenario, &node_config);
+    Node::new(
+        node_config,
+        disk,
+        Clocks::new(rng, scenario.clock_drift_max),
+    )
 }

@@ -1,25 +1,39 @@
-//! The agent of a state machine, beside the replica on the raft loop. It calls no method of the
-//! state, so it never waits for one.
+//! The agent, which connects a state machine to the replica on the raft loop.
 //!
-//! The driver passes any number of inputs, calls [`Agent::turn`] before the member ends its turn,
-//! and empties [`Agent::out`].
+//! The agent submits the application's proposals and reads to the leader, and sends committed
+//! batches to the applier thread. On the leader it also serves the agents of other nodes. It never
+//! calls a method of the state, so a slow state machine cannot block the raft loop.
+//!
+//! A proposal passes through these modules:
+//!
+//! ```text
+//! admission --> proposals --> uplink --> leading --> (commit) --> feed --> applier
+//! flow control  numbering     to leader  deduplication            in log order
+//! ```
+//!
+//! The leader's own proposals skip `uplink` and `leading`. Only committed batches reach the
+//! applier, and each proposal is applied at most once.
+//!
+//! In each loop iteration the driver passes in any number of calls, requests, responses and applier
+//! reports. It then calls [`Agent::turn`] before the member's iteration ends, and drains
+//! [`Agent::out`].
 
 mod admin;
 mod admission;
 mod backups;
-mod chores;
 pub(crate) mod context;
 mod feed;
 mod hashes;
 mod leading;
+mod maintenance;
 mod pace;
+mod parts;
 mod proposals;
 mod reads;
 mod requests;
 mod roster;
 mod status;
 mod tasks;
-mod turn;
 mod uplink;
 mod versions;
 mod window;
@@ -31,6 +45,7 @@ use crate::progress::Progress;
 use crate::record::TIMEOUT;
 use crate::spec::Spec;
 use context::{Context, FIRST_ID, Limits, Outbox, Setup};
+use parts::Parts;
 use proposals::Open;
 use quorate_net::connection_set::Origin;
 use quorate_raft::{Instant, Offset};
@@ -39,23 +54,26 @@ use quorate_replica::client_service::Lane;
 use quorate_replica::replica::{Fault, Replica};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use reads::Read;
-use requests::Own;
+use requests::LocalRequest;
 use std::sync::Arc;
-use turn::Parts;
 
-/// The agent of one node.
+/// Connects a node's Raft replica to the thread that runs its state machine (the applier), and
+/// coordinates the node's proposals, reads and snapshots.
 pub struct Agent {
-    /// The driver must pass this on.
+    /// Outgoing messages, which the event loop must deliver after each iteration.
     pub out: Outbox,
     setup: Setup,
     progress: Arc<Progress>,
     parts: Parts,
-    /// Why it takes no more calls.
+    /// The reason why the agent has stopped, if it has.
     closed: Option<String>,
 }
 
 impl Agent {
-    /// The agent for the applier of `progress`. `random` must be new at each start.
+    /// Creates an agent that shares `progress` with the state machine's thread.
+    ///
+    /// `random` becomes the producer id that identifies this process's proposals in the log, so it
+    /// must differ on every start.
     pub fn new(
         replica: &mut Replica,
         spec: Spec,
@@ -79,7 +97,7 @@ impl Agent {
         }
     }
 
-    /// Whether a request of the network is for an agent.
+    /// Returns whether a network request must be passed to [`Self::on_request`].
     #[must_use]
     pub fn serves(request: &ApiRequest) -> bool {
         matches!(
@@ -88,46 +106,50 @@ impl Agent {
         )
     }
 
-    /// Whether an agent has sent the request with this id.
+    /// Returns whether `id` is in the range of request ids reserved for the agent. The response to
+    /// such a request must be passed to [`Self::on_response`].
     #[must_use]
     pub fn has_sent(id: u64) -> bool {
         id >= FIRST_ID
     }
 
-    /// Why the state has failed, or the agent was closed. The node must stop then.
+    /// Returns the reason if the state machine has failed or the agent was closed. The node must
+    /// then stop.
     #[must_use]
     pub fn closed(&self) -> Option<&str> {
         self.closed.as_deref()
     }
 
-    /// Whether the snapshot of the start is loaded, if there is a sound one.
+    /// Returns whether startup loading is over: the snapshot was loaded, was unreadable or was not
+    /// needed.
     #[must_use]
     pub fn has_begun(&self) -> bool {
         self.parts.feed.has_begun
     }
 
-    /// Whether a call of the program has no result yet.
+    /// Returns whether any application call is still pending.
     #[must_use]
     pub fn has_open_calls(&self) -> bool {
         self.parts.has_open_calls()
     }
 
-    /// The node stops at `deadline` at the latest, so proposals that need longer stay unsent.
+    /// Sets the shutdown deadline, so that proposals which could not finish by then are not sent.
     pub fn stop_by(&mut self, deadline: Instant) {
         self.parts.admission.stops_at = Some(deadline);
     }
 
-    /// An alarm of differing states has lasted since before this start.
+    /// Restores the alarm that replicas had different state hashes at offset `differs_at`, if the
+    /// alarm was raised before the last restart.
     pub fn resume_alarm(&mut self, differs_at: Offset) {
         self.parts.hashes.differs_at = Some(differs_at);
     }
 
-    /// The operator has ended that alarm.
+    /// Clears the state divergence alarm at the operator's request.
     pub fn dismiss_alarm(&mut self) {
         self.parts.hashes.dismiss();
     }
 
-    /// When to take a turn at the latest.
+    /// Returns when [`Self::turn`] must next be called.
     #[must_use]
     pub fn deadline(&self, replica: &Replica) -> Option<Instant> {
         self.closed
@@ -135,7 +157,7 @@ impl Agent {
             .then(|| self.parts.deadline(replica))?
     }
 
-    /// Does `step`, unless the agent is closed. Its error closes the agent.
+    /// Runs `step` unless the agent is closed, and closes the agent if `step` fails.
     fn with(
         &mut self,
         now: Now,
@@ -152,13 +174,13 @@ impl Agent {
             progress: &self.progress,
             out: &mut self.out,
         };
-        self.parts.follow_view(cx);
+        self.parts.follow_leadership(cx);
         if let Err(reason) = step(&mut self.parts, cx) {
             self.close(reason);
         }
     }
 
-    /// Takes a call of the program.
+    /// Handles a call from the application.
     pub fn on_call(&mut self, now: Now, replica: &mut Replica, call: Call) {
         if let Some(reason) = &self.closed {
             return call.refuse(Error::Stopped(reason.clone()));
@@ -207,7 +229,7 @@ impl Agent {
                         false => _ = parts.reads.take(Some(read)),
                     }
                 }
-                Kind::Ask(request, caller) => parts.requests.take_own(Own {
+                Kind::Ask(request, caller) => parts.requests.take_own(LocalRequest {
                     request,
                     deadline,
                     caller,
@@ -218,8 +240,8 @@ impl Agent {
         });
     }
 
-    /// Takes a request that it [`serves`](Self::serves). `has_room`: the memory for large responses
-    /// is not used up.
+    /// Handles a network request for which [`Self::serves`] returns `true`. `has_room` says whether
+    /// memory is available for a large response.
     pub fn on_request(
         &mut self,
         now: Now,
@@ -231,7 +253,7 @@ impl Agent {
         if self.closed.is_some() || self.parts.is_leaving {
             return self
                 .out
-                .send_away(to, request.api(), "the leader is stopping");
+                .redirect(to, request.api(), "the leader is stopping");
         }
         self.with(now, replica, |parts, cx| {
             match request {
@@ -241,7 +263,7 @@ impl Agent {
                             let response = parts.serve_task(cx, &request.tasks[0]);
                             cx.out.respond(to, response);
                         }
-                        Err(text) => cx.out.send_away(to, ApiKey::Propose, text),
+                        Err(text) => cx.out.redirect(to, ApiKey::Propose, text),
                     }
                 }
                 ApiRequest::Propose(request) => {
@@ -256,7 +278,8 @@ impl Agent {
         });
     }
 
-    /// The leader has responded to a request of this agent, or the request has failed.
+    /// Handles the leader's response to one of this agent's requests. `None` means that the request
+    /// failed.
     pub fn on_response(
         &mut self,
         now: Now,
@@ -282,7 +305,8 @@ impl Agent {
         });
     }
 
-    /// Takes a report of the applier.
+    /// Handles a result from the state machine's thread, such as a loaded snapshot or a fatal
+    /// error.
     pub fn on_report(&mut self, now: Now, replica: &mut Replica, report: Report) {
         self.with(now, replica, |parts, cx| {
             match report {
@@ -291,7 +315,7 @@ impl Agent {
                     cx.replica.save_state(now, view);
                 }
                 Report::NoView(end) => {
-                    parts.viewless_at = end;
+                    parts.no_snapshot_at = end;
                     parts.hashes.on_save_at_rest(now.instant, false);
                 }
                 Report::Response(id, bytes) => parts.requests.on_served(cx, id, bytes),
@@ -299,7 +323,7 @@ impl Agent {
                     parts
                         .feed
                         .on_loaded(now.instant, true, &mut parts.proposals);
-                    // A compacted snapshot holds records, and no state.
+                    // A compacted snapshot holds records, so it does not copy another node's state.
                     let end = parts.feed.next.offset;
                     let copied = (!cx.setup.spec.is_compacted).then_some(end);
                     parts.hashes.on_loaded(copied.unwrap_or_default(), hash);
@@ -318,13 +342,19 @@ impl Agent {
         });
     }
 
-    /// Does all that is due. A node that `is_leaving` sends and appends no more proposals.
+    /// Runs one iteration, doing all work that is due. If `is_leaving`, the node is shutting down
+    /// and no longer sends or appends proposals.
     pub fn turn(&mut self, now: Now, replica: &mut Replica, is_leaving: bool) {
         self.parts.is_leaving = is_leaving;
+        // Checking in every iteration would take quadratic time under a flood of calls.
+        let should_check = cfg!(debug_assertions) && self.parts.is_tick_due(now.instant);
         self.with(now, replica, Parts::turn);
+        if should_check {
+            self.check_invariants();
+        }
     }
 
-    /// Ends all open calls, unless the agent is closed already.
+    /// Stops the agent and fails all pending calls. Does nothing if it is already closed.
     pub fn close(&mut self, reason: String) {
         if self.closed.is_none() {
             self.progress.publish(|status| {
@@ -335,6 +365,24 @@ impl Agent {
                 .close(&mut self.out, &Error::Stopped(reason.clone()));
             self.closed = Some(reason);
         }
+    }
+
+    /// Checks the invariants of all components and of the relations between them.
+    ///
+    /// This takes time linear in the number of pending calls. The simulator calls it after every
+    /// iteration, and debug builds call it from [`Self::turn`] on every tick.
+    ///
+    /// # Panics
+    /// Panics if an invariant is violated, which is a bug. No input from a peer or from the
+    /// application can cause that.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) {
+        self.parts.check_invariants();
+        self.out.check_invariants(&self.progress);
+        assert!(
+            self.closed.is_none() || !self.has_open_calls(),
+            "a closed agent has completed every call"
+        );
     }
 }
 

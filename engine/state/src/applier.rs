@@ -1,4 +1,8 @@
-//! Owns the state, and carries the agent's orders out. Each order may block.
+//! The applier, which owns the state machine and executes the agent's orders one at a time.
+//!
+//! Orders call application code and may block, so a node runs the applier on its own thread. An
+//! error or panic in a method that changes the replicated state is fatal, and all later orders are
+//! ignored. A panic in any other method fails only that operation.
 
 use crate::machine::{Save, Snapshot, StateMachine, Status};
 use crate::order::{Order, Report, Step, hash_of};
@@ -16,7 +20,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The message of a panic.
+/// Extracts the message from a panic payload.
 #[must_use]
 pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -24,14 +28,14 @@ pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
         .unwrap_or("no message")
 }
 
-/// Runs code of the program that must not change the replicated state. Its panic would repeat on
-/// each other node, so it stops none.
-fn forgive<T>(method: &str, run: impl FnOnce() -> T) -> Result<T, String> {
+/// Runs application code that does not change the replicated state, converting a panic into an
+/// error. Stopping instead would be harmful, because the panic would likely repeat on every node.
+fn catch_panic<T>(method: &str, run: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(run))
         .map_err(|panic| format!("{method} panicked: {}", panic_text(&*panic)))
 }
 
-/// Applies a batch of the log. `None`: it has nothing for a state.
+/// Decodes a batch and applies it to `state`. Returns `None` for a control batch or an empty one.
 pub fn apply_batch<S: StateMachine>(
     state: &mut S,
     decompressor: &mut Decompressor,
@@ -56,21 +60,22 @@ pub fn apply_batch<S: StateMachine>(
     state.apply(&committed).map(Some)
 }
 
-/// The state, and how far it has come.
+/// Owns a state machine and executes work items on it, such as applying a batch, running a read or
+/// taking a snapshot.
 pub struct Applier<S> {
     state: S,
     next: Offset,
     progress: Arc<Progress>,
     decompressor: Decompressor,
-    /// The method of the state that runs, and its offset.
+    /// The state machine method being called and its log offset, for error messages.
     running: (&'static str, Offset),
-    /// The offsets after the records of the snapshot that was loaded last.
+    /// The range of offsets without records at the end of the most recently loaded snapshot.
     unused: Range<Offset>,
     has_failed: bool,
 }
 
 impl<S: StateMachine> Applier<S> {
-    /// Continues where `state` says.
+    /// Creates an applier that resumes at the state's [`StateMachine::next_offset`].
     pub fn new(state: S) -> Self {
         let next = Offset(i64::try_from(state.next_offset()).unwrap_or(i64::MAX));
         let mut applier = Self {
@@ -86,17 +91,18 @@ impl<S: StateMachine> Applier<S> {
         applier
     }
 
-    /// For the agent and the program.
+    /// Returns a handle through which other threads can read the node's status and applied offset.
     pub fn progress(&self) -> Arc<Progress> {
         Arc::clone(&self.progress)
     }
 
-    /// The state.
+    /// Returns a reference to the state machine.
     pub fn state(&self) -> &S {
         &self.state
     }
 
-    /// Carries an order out. A report must go to the agent.
+    /// Executes one work item on the state machine. The caller must pass any returned report to
+    /// `Agent::on_report`.
     pub fn carry_out(&mut self, order: Order, disk: &impl Disk) -> Option<Report> {
         if self.has_failed {
             return None;
@@ -120,15 +126,16 @@ impl<S: StateMachine> Applier<S> {
         match step {
             Step::Apply(batch, caller) => self.apply(&batch, caller.as_deref())?,
             Step::Read(query) => {
-                // The read has its own guard. This one is for the `Drop` of an unwanted result.
-                if let Err(text) = forgive("a read", || query(&self.state)) {
+                // The read catches its own panics. This catches a panic in the `Drop` of an
+                // abandoned result.
+                if let Err(text) = catch_panic("a read", || query(&self.state)) {
                     tracing::error!("{text}");
                 }
             }
             Step::Request(number, request) => {
                 return Ok(Some(Report::Response(number, self.respond(&request))));
             }
-            Step::Status(status) => self.tell(*status),
+            Step::Status(status) => self.deliver_status(*status),
             Step::Save(version) => return Ok(Some(self.take_view(version))),
             Step::Load(path, info) => {
                 let loaded = read_state(disk, &path, &info, |reader| self.load(&info, reader));
@@ -142,29 +149,31 @@ impl<S: StateMachine> Applier<S> {
 
     fn respond(&mut self, request: &[u8]) -> Result<Vec<u8>, String> {
         self.progress.is_in_request.store(true, Ordering::Release);
-        let response = forgive("on_request", || self.state.on_request(request));
+        let response = catch_panic("on_request", || self.state.on_request(request));
         self.progress.is_in_request.store(false, Ordering::Release);
         response.inspect_err(|text| tracing::error!("{text}. The request fails"))
     }
 
-    fn tell(&mut self, mut status: Status) {
+    fn deliver_status(&mut self, mut status: Status) {
         status.applied = self.next.0.cast_unsigned();
         let committed = self.progress.committed.load(Ordering::Acquire);
         status.committed = committed.max(status.applied);
-        if let Err(text) = forgive("on_status", || self.state.on_status(&status)) {
+        if let Err(text) = catch_panic("on_status", || self.state.on_status(&status)) {
             tracing::error!("{text}. The state may have missed a change of the leader");
         }
-        self.progress.on_state_told(&status);
+        self.progress.on_status_delivered(&status);
     }
 
-    /// A panic here or in the view is a snapshot that fails.
+    /// Captures the state for a snapshot. A panic while capturing or writing it only fails that
+    /// snapshot.
     fn take_view(&self, version: u16) -> Report {
         let end = self.next;
-        let Some(view) = forgive("snapshot", || self.state.snapshot_as(version)).transpose() else {
+        let Some(view) = catch_panic("snapshot", || self.state.snapshot_as(version)).transpose()
+        else {
             return Report::NoView(end);
         };
         let save: Save = Box::new(move |out| {
-            let saved = view.and_then(|save| forgive("Save", || save(out)));
+            let saved = view.and_then(|save| catch_panic("Save", || save(out)));
             saved.map_err(|text| io::Error::other(format!("at offset {end}, {text}")))?
         });
         Report::View(Arc::new(StateSave::new(SavedState { end, version }, save)))
@@ -177,7 +186,7 @@ impl<S: StateMachine> Applier<S> {
             .store(next.0.cast_unsigned(), Ordering::Release);
     }
 
-    /// Applies a batch, unless the state has it.
+    /// Applies a batch unless it is already applied, and completes the proposer's call.
     fn apply(&mut self, batch: &[u8], caller: Option<&dyn Caller>) -> io::Result<()> {
         let header = BatchHeader::parse(batch).map_err(io::Error::other)?;
         if header.end_offset() <= self.next {
@@ -210,7 +219,8 @@ impl<S: StateMachine> Applier<S> {
     }
 
     fn load(&mut self, info: &SnapshotInfo, reader: &mut StateReader<'_>) -> io::Result<Report> {
-        // Without the clearing, keys whose tombstones have expired would live on.
+        // A compacted state must be cleared first, or keys whose tombstones have expired would
+        // survive.
         let cleared = S::COMPACTED.then_some(SavedState {
             end: Offset(0),
             version: S::VERSION,

@@ -1,11 +1,12 @@
-//! Makes the calls of a program, on the program's threads, and bounds their memory.
+//! Validates and encodes application calls on the calling thread, and limits the memory of pending
+//! calls.
 
 use crate::applier::panic_text;
 use crate::error::Error;
 use crate::machine::StateMachine;
 use crate::order::Query;
 use crate::peer::Peer;
-use crate::pending::{Caller, Pending, Promise, Share};
+use crate::pending::{Caller, MemoryReservation, Pending, Promise};
 use crate::record::{Applied, Proposal};
 use bytes::Bytes;
 use quorate_format::BATCH_BYTES_MAX;
@@ -14,15 +15,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// The memory of a call beside its bytes.
+/// Fixed memory overhead charged for each call, on top of its payload.
 const CALL_BYTES: usize = 512;
-/// The part of a frame that is not batches, at most.
+/// Space reserved in a Propose frame for everything other than batches.
 pub(crate) const FRAME_EXTRA_BYTES: usize = 1024;
-/// A call that administers the quorum counts as this large, so that few can be open.
+/// The bytes that an administrative call counts against the memory limit for pending calls. The
+/// value is high so that few such calls can be pending.
 const ADMIN_BYTES: usize = 16 * 1024;
 const REQUEST_BYTES_MAX: usize = 32 * 1024;
 
-/// A call on its way to the agent.
+/// A proposal, read or other request from the application, ready to be passed to the node's event
+/// loop.
 pub struct Call(pub(crate) Kind);
 
 pub(crate) enum Kind {
@@ -42,7 +45,7 @@ pub(crate) enum Kind {
     Admin(Admin),
 }
 
-/// A call that administers the quorum.
+/// An administrative call, with the promise for its result.
 pub(crate) enum Admin {
     RaiseVersion(u16, Arc<Promise<()>>),
     Snapshot(Arc<Promise<u64>>),
@@ -60,7 +63,7 @@ impl Admin {
 }
 
 impl Call {
-    /// Ends a call that no agent will take.
+    /// Fails the call with `error` without executing it, for example because the node has stopped.
     pub fn refuse(self, error: Error) {
         match self.0 {
             Kind::Propose { caller, .. } | Kind::Read { caller, .. } => caller.fail(error),
@@ -72,7 +75,8 @@ impl Call {
 
 type Made<T> = Result<(Call, Pending<T>), Error>;
 
-/// The limits of one node's calls.
+/// A factory for the application's proposals, reads and other calls to a node. It enforces the
+/// node's size and memory limits.
 pub struct Calls {
     open_bytes: Arc<AtomicUsize>,
     open_bytes_max: usize,
@@ -80,7 +84,8 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// For a node with `quorate.in.flight.max.bytes` and `quorate.frame.max.bytes`.
+    /// Creates a call factory with the limits `quorate.in.flight.max.bytes` and
+    /// `quorate.frame.max.bytes`.
     #[must_use]
     pub fn new(open_bytes_max: usize, frame_bytes_max: usize) -> Self {
         let batch_bytes_max = BATCH_BYTES_MAX.min(frame_bytes_max - FRAME_EXTRA_BYTES);
@@ -91,15 +96,18 @@ impl Calls {
         }
     }
 
-    fn share(&self, bytes: usize) -> Result<Share, Error> {
-        let share = Share(Arc::clone(&self.open_bytes), bytes + CALL_BYTES);
+    fn share(&self, bytes: usize) -> Result<MemoryReservation, Error> {
+        let share = MemoryReservation(Arc::clone(&self.open_bytes), bytes + CALL_BYTES);
         let open = self.open_bytes.fetch_add(share.1, Ordering::Relaxed) + share.1;
         (open <= self.open_bytes_max)
             .then_some(share)
             .ok_or(Error::Busy)
     }
 
-    /// A proposal with the time of now, in ms since 1970. Version 1 is always active.
+    /// Creates a call that proposes `proposal` with the Unix timestamp `time_ms`.
+    ///
+    /// `needs_version` is the lowest state machine version that must be active in the quorum. Pass
+    /// 1 if any version will do.
     pub fn propose<S: StateMachine>(
         &self,
         proposal: &Proposal<'_>,
@@ -128,13 +136,14 @@ impl Calls {
         ))
     }
 
-    /// A read, which is linearizable unless it `is_stale`.
+    /// Creates a read call, which is linearizable unless `is_stale` is set.
     pub fn read<S: StateMachine, T: Send + 'static>(
         &self,
         is_stale: bool,
         read: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Made<T> {
-        // It counts beyond its timeout, while it waits for a slow state.
+        // The query holds the reservation, because it can stay queued at a slow applier after its
+        // timeout.
         let share = self.share(0)?;
         let (caller, pending) = Promise::pair();
         let promise = Arc::clone(&caller);
@@ -158,7 +167,7 @@ impl Calls {
         ))
     }
 
-    /// A request to the leader's state.
+    /// Creates a call that sends `request` to the leader's state machine.
     pub fn ask(&self, request: &[u8]) -> Made<Vec<u8>> {
         let bytes = request.len();
         if bytes > REQUEST_BYTES_MAX {
@@ -173,13 +182,14 @@ impl Calls {
         ))
     }
 
-    /// A call that makes `version` the active one.
+    /// Creates a call that raises the active state machine version to `version`.
     pub fn raise_version<S: StateMachine>(&self, version: u16) -> Made<()> {
         check_version::<S>(version)?;
         self.admin(|caller| Admin::RaiseVersion(version, caller))
     }
 
-    /// A call that has all nodes save their states.
+    /// Creates a call that makes all nodes snapshot their state. Fails if the state machine uses
+    /// log compaction (`COMPACTED`) instead of snapshots.
     pub fn snapshot<S: StateMachine>(&self) -> Made<u64> {
         if S::COMPACTED {
             let text = "a compacted state has no snapshots of its own. Its log is compacted";
@@ -188,7 +198,7 @@ impl Calls {
         self.admin(Admin::Snapshot)
     }
 
-    /// A call for the leader's view of all nodes.
+    /// Creates a call that fetches the leader's view of all nodes.
     pub fn peers(&self) -> Made<Vec<Peer>> {
         self.admin(Admin::Peers)
     }

@@ -1,4 +1,4 @@
-//! The result of a call, for a thread or a task that waits for it.
+//! A one-shot channel that delivers a call's result to a blocked thread or an async task.
 
 use crate::error::Error;
 use std::any::Any;
@@ -13,21 +13,24 @@ thread_local! {
     static MAY_WAIT: Cell<bool> = const { Cell::new(true) };
 }
 
-/// Says that this thread belongs to a node. It would wait for itself.
+/// Forbids the current thread to wait for a [`Pending`] result. A node calls this on its internal
+/// threads, where waiting could deadlock.
 pub fn forbid_waiting() {
     MAY_WAIT.set(false);
 }
 
-/// Whether this thread belongs to no node.
+/// Returns whether the current thread may wait for a [`Pending`] result. This is `false` on a
+/// node's internal threads.
 #[must_use]
 pub fn may_wait() -> bool {
     MAY_WAIT.get()
 }
 
-/// The result of a call that is in flight. Use [`wait`](Self::wait), or `.await` on any runtime.
+/// The future result of a call. Block on it with [`wait`](Self::wait), or `.await` it on any
+/// runtime.
 ///
-/// The call goes on if this is dropped. On a thread of a node, such as in `apply` or in a read,
-/// waiting gives [`Error::Unknown`] at once.
+/// Dropping it does not cancel the call. On a node's own threads, such as in `apply` or a read
+/// callback, waiting returns [`Error::Unknown`] immediately.
 #[must_use = "the call goes on, but only this has its result"]
 pub struct Pending<T> {
     promise: Arc<Promise<T>>,
@@ -35,10 +38,10 @@ pub struct Pending<T> {
 }
 
 impl<T> Pending<T> {
-    /// Blocks this thread until the call has ended.
+    /// Blocks the current thread until the call completes.
     ///
     /// # Errors
-    /// As the call says.
+    /// Returns the call's error if it failed.
     pub fn wait(mut self) -> Result<T, Error> {
         loop {
             match self.take(|| Waiter::Thread(thread::current())) {
@@ -63,7 +66,8 @@ impl<T> Pending<T> {
     }
 }
 
-/// The raft loop may hold the promise longest, and must run no `Drop` of the program.
+/// Drops an unclaimed result on the caller's thread. Otherwise the raft loop, which may hold the
+/// last reference, could end up running application destructors.
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
         if !self.is_taken {
@@ -97,10 +101,10 @@ enum Waiter {
     Task(Waker),
 }
 
-/// Bytes that count against the limit of open calls, until this is dropped.
-pub(crate) struct Share(pub Arc<AtomicUsize>, pub usize);
+/// A reservation against the memory limit for pending calls, released on drop.
+pub(crate) struct MemoryReservation(pub Arc<AtomicUsize>, pub usize);
 
-impl Drop for Share {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.0.fetch_sub(self.1, Ordering::Relaxed);
     }
@@ -109,23 +113,23 @@ impl Drop for Share {
 struct Slot<T> {
     result: Option<Result<T, Error>>,
     waiter: Option<Waiter>,
-    share: Option<Share>,
+    share: Option<MemoryReservation>,
     is_abandoned: bool,
 }
 
-/// The other end of a [`Pending`]. Only its first result counts.
+/// The sending half of a [`Pending`]. Only the first result is delivered.
 pub struct Promise<T> {
     is_done: AtomicBool,
     slot: Mutex<Slot<T>>,
 }
 
 impl<T> Promise<T> {
-    /// Both ends.
+    /// Creates a promise and the [`Pending`] that receives its result.
     pub fn pair() -> (Arc<Self>, Pending<T>) {
         Self::holding(None)
     }
 
-    pub(crate) fn holding(share: Option<Share>) -> (Arc<Self>, Pending<T>) {
+    pub(crate) fn holding(share: Option<MemoryReservation>) -> (Arc<Self>, Pending<T>) {
         let slot = Mutex::new(Slot {
             result: None,
             waiter: None,
@@ -143,20 +147,20 @@ impl<T> Promise<T> {
         (promise, pending)
     }
 
-    /// A call that has ended already.
+    /// Creates a [`Pending`] that is already completed with `result`.
     pub fn ended(result: Result<T, Error>) -> Pending<T> {
         let (promise, pending) = Self::pair();
         promise.finish(result);
         pending
     }
 
-    /// Whether its [`Pending`] still exists.
+    /// Returns `false` if the [`Pending`] was dropped without taking the result.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         !self.lock().is_abandoned
     }
 
-    /// Ends the call, unless it has ended.
+    /// Completes the call and wakes its waiter. Does nothing if the call is already complete.
     pub fn finish(&self, result: Result<T, Error>) {
         if self.is_done.swap(true, Ordering::AcqRel) {
             return;
@@ -181,7 +185,7 @@ impl<T> Promise<T> {
     }
 }
 
-/// A promise without the type of its result.
+/// A type-erased [`Promise`], which can be failed without knowing its result type.
 pub(crate) trait Caller: Any + Send + Sync {
     fn fail(&self, error: Error);
     fn is_done(&self) -> bool;

@@ -1,4 +1,4 @@
-//! The facts that the agent, the applier and the program share without a message.
+//! Status and counters that the agent, the applier and the application share across threads.
 
 use crate::error::Error;
 use crate::machine::Status;
@@ -9,33 +9,35 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-/// A new time of `apply` counts as this part of the mean.
+/// Smoothing for the moving average of `apply` times: each sample has a weight of 1/16.
 const APPLY_WEIGHT: u64 = 16;
 
 type Note = Box<dyn Fn(&str) + Send + Sync>;
 
-/// A status that a caller knows, and its wait for another one.
+/// The status that a caller last saw, and the promise to complete when it changes.
 type Watcher = (Status, Arc<Promise<Status>>);
 
-/// The status of a node, and the progress of its state.
+/// A node's status and apply progress, shared between threads.
 #[derive(Default)]
 pub struct Progress {
-    /// The agent's status. It changes seldom.
+    /// The status last published by the Raft event loop. It changes rarely.
     status: Mutex<Status>,
     watchers: Mutex<Vec<Watcher>>,
     pub(crate) committed: AtomicU64,
     pub(crate) applied: AtomicU64,
-    /// The last epoch in which the state has heard that it leads.
+    /// The last epoch in which the state machine was notified that this node is the leader.
     led_epoch: AtomicU32,
-    /// The state has applied all that was committed at the node's start.
+    /// Whether the state machine has applied everything that was committed when the node started.
     has_caught_up: AtomicBool,
-    /// The sum of `Order::bytes` of the finished orders.
+    /// The total size of all work items that the state machine has finished, as counted by
+    /// `Order::bytes`.
     pub(crate) done_bytes: AtomicU64,
-    /// The mean time of the last applies. 0: there was none.
+    /// The moving average of `apply` times, or 0 before the first sample.
     apply_ns: AtomicU64,
-    /// `on_request` is running.
+    /// Whether the state machine's `on_request` is running.
     pub(crate) is_in_request: AtomicBool,
-    /// It stores why the state is not that of the quorum.
+    /// A callback that persists the reason when the local state is found to differ from the
+    /// quorum's.
     pub on_difference: OnceLock<Note>,
 }
 
@@ -44,7 +46,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Progress {
-    /// The status of now, even if the state is busy.
+    /// Returns the current status without waiting for the state machine.
     #[must_use]
     pub fn status(&self) -> Status {
         let mut status = lock(&self.status).clone();
@@ -55,14 +57,15 @@ impl Progress {
         status
     }
 
-    /// The health of the status, without a copy of its voters.
+    /// Returns the current health, without cloning the rest of the status.
     #[must_use]
     pub fn health(&self) -> Health {
         let health = lock(&self.status).health;
         self.with_catching_up(health)
     }
 
-    /// The agent knows only that the applier has the orders for catching up.
+    /// Adds `Fault::Behind` to `health` if the state machine has not caught up since startup. The
+    /// published health is not enough, because it treats queued batches as already applied.
     fn with_catching_up(&self, mut health: Health) -> Health {
         if health.is_current && !self.has_caught_up() {
             health.note_outdated_state(Fault::Behind);
@@ -74,12 +77,13 @@ impl Progress {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Whether the state has heard that it leads `epoch`.
+    /// Returns whether the state machine has been notified that this node leads `epoch`.
     pub(crate) fn has_state_led(&self, epoch: u32) -> bool {
         self.led_epoch.load(Ordering::Acquire) == epoch
     }
 
-    /// Ends with the status once that differs from `known`. A stopped node has no further one.
+    /// Returns a [`Pending`] that completes when the status differs from `known`, ignoring offsets.
+    /// It fails if the node has stopped and no further change can come.
     pub fn status_change(&self, known: &Status) -> Pending<Status> {
         let (promise, pending) = Promise::pair();
         // The lock is held while the status is read, so that no change passes unnoticed.
@@ -97,7 +101,7 @@ impl Progress {
         pending
     }
 
-    /// The applier has taken this time for one batch. Only its thread may call this.
+    /// Records how long one `apply` took. Only the state machine's thread may call this.
     pub fn note_apply_time(&self, time: Duration) {
         let new = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let mean = self
@@ -110,7 +114,9 @@ impl Progress {
         Some(self.apply_ns.load(Ordering::Relaxed)).filter(|ns| *ns > 0)
     }
 
-    /// Stores the reason before any call hears it, because a program may exit then.
+    /// Persists `reason`, which explains how the local state differs from the quorum's, and returns
+    /// it unchanged. Call this before failing any pending call, because the application may then
+    /// exit.
     pub(crate) fn differs(&self, reason: String) -> String {
         if let Some(note) = self.on_difference.get() {
             note(&reason);
@@ -120,20 +126,21 @@ impl Progress {
 
     pub(crate) fn publish(&self, change: impl FnOnce(&mut Status)) {
         change(&mut lock(&self.status));
-        self.tell_watchers();
+        self.notify_watchers();
     }
 
-    /// The state has heard of `status`, so it has applied all batches that came before that.
-    pub(crate) fn on_state_told(&self, status: &Status) {
+    /// Records that the state machine has received `status`, and so has applied all batches queued
+    /// before it.
+    pub(crate) fn on_status_delivered(&self, status: &Status) {
         if status.leads {
             self.led_epoch.store(status.epoch, Ordering::Release);
         }
         self.has_caught_up
             .fetch_or(status.health.is_current, Ordering::AcqRel);
-        self.tell_watchers();
+        self.notify_watchers();
     }
 
-    fn tell_watchers(&self) {
+    fn notify_watchers(&self) {
         let mut watchers = lock(&self.watchers);
         if watchers.is_empty() {
             return;
@@ -141,7 +148,7 @@ impl Progress {
         let status = self.status();
         let has_news = |(known, _): &mut Watcher| status.differs_from(known);
         let told: Vec<Watcher> = watchers.extract_if(.., has_news).collect();
-        // A waker may call the node again.
+        // Release the lock first, because a waker may call back into the node.
         drop(watchers);
         for (_, promise) in told {
             promise.finish(Ok(status.clone()));

@@ -1,4 +1,4 @@
-//! How a client reaches listeners that are encrypted or ask for a login.
+//! Client-side TLS and SASL configuration.
 
 use crate::files::Files;
 use crate::login::account::{Account, ClientLogin};
@@ -11,21 +11,21 @@ use quorate_properties as properties;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// The keys that a client reads beside [`STORE_KEYS`].
+/// The configuration keys that a client reads in addition to [`STORE_KEYS`].
 const LOGIN_KEYS: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.jaas.config"];
 
-/// Keys of librdkafka, with the keys that have their job here.
+/// librdkafka configuration keys, each paired with the key that this client expects instead.
 const LIBRDKAFKA_KEYS: [(&str, &str); 2] = [
     ("ssl.ca.location", "ssl.truststore.location"),
     ("ssl.certificate.location", "ssl.keystore.location"),
 ];
 
-/// A key that differs from a known one in at most so many letters is a typo.
+/// The maximum edit distance at which an unknown key is treated as a typo of a known key.
 const TYPO_LETTERS_MAX: usize = 3;
 
-/// The known key that `key` was probably meant to be. Kafka's tools share the file, so all other
-/// keys are left to them.
-fn meant_by(key: &str) -> Option<&'static str> {
+/// Returns the known key that `key` probably misspells. Other unknown keys are ignored, because
+/// Kafka's tools share the file.
+fn intended_key(key: &str) -> Option<&'static str> {
     let key = key.to_lowercase().replace(['_', '-'], ".");
     if let Some((_, own)) = LIBRDKAFKA_KEYS.iter().find(|(theirs, _)| *theirs == key) {
         return Some(own);
@@ -38,7 +38,7 @@ fn meant_by(key: &str) -> Option<&'static str> {
     (letters <= TYPO_LETTERS_MAX).then_some(nearest)
 }
 
-/// The certificates of a client and all its clones. Those of a node change with its files.
+/// The TLS configuration shared by a client and its clones. A node replaces it on reload.
 #[derive(Debug)]
 struct Certificates(RwLock<Arc<ClientSide>>);
 
@@ -48,21 +48,21 @@ impl Certificates {
     }
 }
 
-/// What a client shows and whom it trusts. By default nothing is encrypted, and nobody logs in.
+/// A client's TLS and SASL settings. The default uses neither encryption nor authentication.
 #[derive(Clone, Debug, Default)]
 pub struct ClientSecurity {
     tls: Option<Arc<Certificates>>,
     account: Option<Arc<Account>>,
-    /// Servers may still have no encryption.
+    /// Whether falling back to plaintext is allowed, because some servers may not use TLS yet.
     takes_plain: bool,
 }
 
 impl ClientSecurity {
-    /// Reads a file with the settings of Kafka's clients, such as `security.protocol`. It is the
-    /// one that Kafka's tools take with `--command-config`.
+    /// Reads Kafka client settings such as `security.protocol` from a properties file, as passed to
+    /// Kafka's tools with `--command-config`.
     ///
     /// # Errors
-    /// The file cannot be read, a setting is wrong, or a key is misspelt.
+    /// Fails if the file cannot be read, a setting is invalid, or a key is misspelt.
     pub fn from_file(path: &Path) -> Result<Self, SecurityError> {
         let files = Files::default();
         let entries = properties::parse(&files.text(path)?);
@@ -74,7 +74,7 @@ impl ClientSecurity {
             found.map(|entry| entry.value.trim().to_owned())
         };
         for entry in &entries {
-            if let Some(meant) = meant_by(&entry.key).filter(|meant| get(meant).is_none()) {
+            if let Some(meant) = intended_key(&entry.key).filter(|meant| get(meant).is_none()) {
                 return Err(SecurityError::new(format!(
                     "{place}:{}: the key {:?} has no effect. Write {meant:?}, or remove the line",
                     entry.line, entry.key
@@ -84,10 +84,10 @@ impl ClientSecurity {
         Self::from_settings(&get, &files).map_err(|error| error.at(place))
     }
 
-    /// The same from the settings themselves.
+    /// Builds the configuration from Kafka client settings, which are looked up through `get`.
     ///
     /// # Errors
-    /// A setting is wrong, or a file that it names.
+    /// Fails if a setting, or a file that it names, is invalid.
     pub fn from_settings(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
         let name = get("security.protocol").unwrap_or_else(|| "PLAINTEXT".to_owned());
         let protocol = Protocol::find(&name).ok_or_else(|| {
@@ -122,7 +122,7 @@ impl ClientSecurity {
         })
     }
 
-    /// Gives these settings and all their clones the certificates of `newer`.
+    /// Replaces the certificates of this configuration and all its clones with those of `newer`.
     pub(crate) fn renew(&self, newer: &Self) {
         if let (Some(own), Some(newer)) = (&self.tls, &newer.tls) {
             let side = newer.current();
@@ -130,19 +130,19 @@ impl ClientSecurity {
         }
     }
 
-    /// The same for servers of which some still have no encryption.
+    /// Sets whether a TLS client may fall back to plaintext.
     pub(crate) fn or_plain(mut self, takes_plain: bool) -> Self {
         self.takes_plain = takes_plain && self.tls.is_some();
         self
     }
 
-    /// How to reach a server that has no encryption yet, if there may be such servers.
+    /// Returns a plaintext configuration if falling back to plaintext is allowed.
     #[must_use]
     pub fn plain(&self) -> Option<Self> {
         self.takes_plain.then(Self::default)
     }
 
-    /// The same without a way back to plain connections, if it encrypts.
+    /// Disables the plaintext fallback. Returns `None` if TLS is not configured.
     #[doc(hidden)]
     #[must_use]
     pub fn only_encrypted(self) -> Option<Self> {
@@ -153,16 +153,16 @@ impl ClientSecurity {
         self.account.as_deref()
     }
 
-    /// The user that logs in.
+    /// Returns the SASL user name, if one is configured.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.account.as_ref().map(|account| account.user.as_str())
     }
 
-    /// The client's end of a connection to `host`.
+    /// Creates the client side of a connection to `host`.
     ///
     /// # Errors
-    /// No certificate can have this name.
+    /// Fails if `host` is not a valid TLS server name.
     pub fn channel(&self, host: &str) -> Result<Channel, SecurityError> {
         match &self.tls {
             Some(tls) => Channel::client(&tls.current(), host),
@@ -170,16 +170,16 @@ impl ClientSecurity {
         }
     }
 
-    /// Checks an open connection to `host` against the certificates that are trusted now.
+    /// Revalidates an open connection to `host` against the current trust store.
     ///
     /// # Errors
-    /// These settings do not trust the server's certificate.
+    /// Fails if the server's certificate is no longer trusted.
     #[doc(hidden)]
     pub fn review(&self, channel: &mut Channel, host: &str) -> Result<(), SecurityError> {
         (self.tls.as_ref()).map_or(Ok(()), |tls| channel.review_server(&tls.current(), host))
     }
 
-    /// The login, if there is one.
+    /// Starts a SASL exchange, or returns `None` if SASL is not configured.
     #[must_use]
     pub fn login(&self) -> Option<ClientLogin> {
         self.account

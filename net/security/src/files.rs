@@ -1,4 +1,4 @@
-//! The files that hold certificates, users and rules, as they were when they were read.
+//! Reads certificate, user and ACL files, and remembers their contents to detect changes.
 
 use crate::SecurityError;
 use quorate_properties::{text_of, with_home};
@@ -7,22 +7,22 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The longest file that is read. Certificates, users and rules take much less.
+/// The maximum file size, far above what certificates, users and ACL rules need.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// Files that are being read.
+/// A file reader that caches the contents of every file it reads.
 #[derive(Debug, Default)]
 pub struct Files(RefCell<Contents>);
 
-/// What files hold, by their paths. One that is not there holds nothing.
+/// A snapshot of file contents by path. Missing or unreadable files map to `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents(BTreeMap<PathBuf, Option<Vec<u8>>>);
 
 impl Files {
-    /// The bytes of a file. Each file is read once.
+    /// Returns the contents of a file, from the cache if it was read before.
     ///
     /// # Errors
-    /// It cannot be read, or it is too long.
+    /// Fails if the file is unreadable or too large.
     pub fn bytes(&self, path: &Path) -> Result<Vec<u8>, SecurityError> {
         let known = &mut self.0.borrow_mut().0;
         if let Some(Some(bytes)) = known.get(path) {
@@ -33,18 +33,18 @@ impl Files {
         bytes
     }
 
-    /// The text of a file.
+    /// Returns the contents of a file as text.
     ///
     /// # Errors
-    /// As [`Self::bytes`].
+    /// See [`Self::bytes`].
     pub fn text(&self, path: &Path) -> Result<String, SecurityError> {
         self.bytes(path).map(|bytes| text_of(&bytes))
     }
 
-    /// The text of a file, if it is there.
+    /// Returns the contents of a file as text, or `None` if the file does not exist.
     ///
     /// # Errors
-    /// As [`Self::bytes`].
+    /// See [`Self::bytes`].
     pub fn text_if_any(&self, path: &Path) -> Result<Option<String>, SecurityError> {
         match self.text(path) {
             Err(_) if !with_home(path).exists() => Ok(None),
@@ -52,15 +52,16 @@ impl Files {
         }
     }
 
-    /// All that was read.
+    /// Returns a snapshot of all files read so far.
     #[must_use]
+    #[doc(hidden)]
     pub fn contents(self) -> Contents {
         self.0.into_inner()
     }
 }
 
 impl Contents {
-    /// What the same files hold now.
+    /// Rereads the same paths and returns a new snapshot.
     #[must_use]
     pub fn again(&self) -> Self {
         let now = |path: &PathBuf| (path.clone(), read(path).ok());

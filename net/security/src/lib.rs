@@ -1,12 +1,16 @@
-//! Encryption, logins and rights: what stands between a socket and the protocol that it carries.
+//! TLS, SASL authentication and ACL authorization for Kafka protocol connections.
 //!
-//! - [`Channel`] carries the bytes of all connections, plain or encrypted.
-//! - [`ClientSecurity`] is what a client shows and whom it trusts.
-//! - The feature `node` adds the security of a node and of the connections that it accepts.
+//! This crate sits between a socket and the protocol. It does no network I/O: the caller feeds in
+//! received bytes and sends the bytes that come out.
 //!
-//! Nothing here knows a socket.
+//! - [`Channel`] carries the bytes of a connection, in plaintext or over TLS.
+//! - [`ClientSecurity`] holds a client's credentials and trust store.
+//! - [`ClientLogin`] and [`Login`] are the two sides of a SASL exchange.
+//! - The `node` feature adds the server side: listeners, users, ACL rules and file reloading.
+//!
+//! Settings use Kafka's configuration keys.
 #![forbid(unsafe_code)]
-// The files that clients share with nodes have both sides of TLS and of a login.
+// Modules shared by clients and nodes contain both sides of TLS and SASL.
 #![cfg_attr(not(feature = "node"), allow(dead_code))]
 
 mod access;
@@ -38,3 +42,4 @@ pub use tls::rules::CertificateRules;
 #[doc(hidden)]
 pub use tls::stores::NODE_KEYS;
 pub use tls::stores::{Lookup, STORE_KEYS};
+pub use tls::{client_chain_verifier, server_chain_verifier};

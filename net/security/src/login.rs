@@ -1,5 +1,9 @@
-//! The listener's side of a login (SASL): by which mechanism, whether it is the user, and for how
-//! long.
+//! The server side of SASL authentication.
+//!
+//! The client selects a mechanism with SaslHandshake and then sends that mechanism's messages: two
+//! for SCRAM, one for PLAIN. An exchange uses the credentials that were current at its first
+//! message. Verifying a PLAIN password requires a slow hash, so event loops delegate it to a worker
+//! thread. A connection may reauthenticate, but only as the same user.
 
 pub(crate) mod account;
 pub(crate) mod hashing;
@@ -14,24 +18,24 @@ use std::fmt;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
-/// A way to log in.
+/// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
-    /// SCRAM with this hash.
+    /// SCRAM with the given hash function.
     Scram(Hash),
-    /// The password itself.
+    /// SASL/PLAIN, in which the client sends its password.
     Plain,
 }
 
 impl Mechanism {
-    /// All of them.
+    /// All supported mechanisms.
     pub const ALL: [Self; 3] = [
         Self::Scram(Hash::Sha256),
         Self::Scram(Hash::Sha512),
         Self::Plain,
     ];
 
-    /// Its name.
+    /// Returns the SASL name of the mechanism.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -40,7 +44,7 @@ impl Mechanism {
         }
     }
 
-    /// The mechanism of this name.
+    /// Looks up a mechanism by name, ignoring case.
     #[must_use]
     pub fn find(name: &str) -> Option<Self> {
         let is_it = |one: &Self| one.name().eq_ignore_ascii_case(name);
@@ -49,32 +53,32 @@ impl Mechanism {
 }
 
 enum State {
-    /// It has not begun, or it is over.
+    /// No exchange is in progress.
     Idle,
     Chosen(Mechanism),
     Scram(ServerExchange),
-    /// Another thread checks a password, and gives the user.
+    /// A worker thread is verifying the password and will return the user name.
     Checking(Mutex<Receiver<Result<String, SecurityError>>>),
 }
 
-/// Gives the users as they are now.
-pub(crate) type UsersOfNow<T = dyn Passwords> = Box<dyn Fn() -> Arc<T> + Send + Sync>;
+/// A callback that returns the current set of users.
+pub(crate) type CurrentUsers<T = dyn Passwords> = Box<dyn Fn() -> Arc<T> + Send + Sync>;
 
-/// The login on one connection.
+/// The server-side SASL state of one connection.
 pub struct Login {
     mechanisms: Arc<[Mechanism]>,
-    users_of_now: UsersOfNow,
-    /// Those of the time when this login began.
+    current_users: CurrentUsers,
+    /// A snapshot of the users, taken when the current exchange began.
     users: Arc<dyn Passwords>,
-    /// How long a login counts, in ms; 0 for ever.
+    /// The session lifetime in milliseconds, or 0 for unlimited.
     lifetime_ms: u64,
     state: State,
-    /// Messages come without Kafka's headers, as after a SaslHandshake of version 0.
+    /// Whether SASL messages arrive without Kafka headers, as they do after SaslHandshake v0.
     is_bare: bool,
     user: Option<String>,
-    /// See [`Passwords::since`].
+    /// The log offset at which the authenticated user was created. See [`Passwords::since`].
     since: i64,
-    /// Logins that succeeded.
+    /// The number of successful authentications.
     count: u32,
 }
 
@@ -84,28 +88,28 @@ impl fmt::Debug for Login {
     }
 }
 
-/// What is said to a client's message.
+/// The server's response to a SASL message.
 pub struct LoginAnswer {
-    /// The next message of the mechanism.
+    /// The SASL message to send to the client.
     pub message: Vec<u8>,
-    /// How long the login counts, if it is complete; 0 for ever.
+    /// The session lifetime in milliseconds, or 0 if it is unlimited or the exchange is incomplete.
     pub lifetime_ms: u64,
 }
 
 impl Login {
     #[doc(hidden)]
-    pub fn new(mechanisms: Arc<[Mechanism]>, users: UsersOfNow<Users>, lifetime_ms: u64) -> Self {
+    pub fn new(mechanisms: Arc<[Mechanism]>, users: CurrentUsers<Users>, lifetime_ms: u64) -> Self {
         Self::of(mechanisms, Box::new(move || users()), lifetime_ms)
     }
 
     pub(crate) fn of(
         mechanisms: Arc<[Mechanism]>,
-        users_of_now: UsersOfNow,
+        current_users: CurrentUsers,
         lifetime_ms: u64,
     ) -> Self {
         Self {
             mechanisms,
-            users_of_now,
+            current_users,
             users: Arc::new(Users::default()),
             lifetime_ms,
             state: State::Idle,
@@ -116,44 +120,46 @@ impl Login {
         }
     }
 
-    /// How often somebody has logged in on this connection.
+    /// Returns the number of successful authentications on this connection.
     #[must_use]
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// Who has logged in.
+    /// Returns the name of the authenticated user.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
     }
 
-    /// The number that tells the user that has logged in from an earlier one with its name.
+    /// Returns the log offset at which the authenticated user was created. The offset distinguishes
+    /// the user from a deleted user with the same name.
     pub(crate) fn since(&self) -> Option<i64> {
         self.user().map(|_| self.since)
     }
 
-    /// Whether a failure may be the node's own fault. The client must not hear of it then: programs
-    /// end at a failed login, but try again after a closed connection.
+    /// Returns whether authentication may have failed because this node's users are stale. If so,
+    /// close the connection without an error response: applications exit on an authentication error
+    /// but retry after a disconnect.
     #[doc(hidden)]
     #[must_use]
     pub fn is_unsure(&self) -> bool {
         self.users.is_unsure()
     }
 
-    /// Whether the next message has no header.
+    /// Returns whether the next SASL message arrives without a Kafka request header.
     #[must_use]
     pub fn is_bare(&self) -> bool {
         self.is_bare
     }
 
-    /// How long a login counts, in ms; 0 for ever.
+    /// Returns the session lifetime in milliseconds, or 0 for unlimited.
     #[must_use]
     pub fn lifetime_ms(&self) -> u64 {
         self.lifetime_ms
     }
 
-    /// Names of the mechanisms.
+    /// Returns the names of the enabled mechanisms.
     #[must_use]
     pub fn mechanisms(&self) -> Vec<String> {
         self.mechanisms
@@ -162,10 +168,10 @@ impl Login {
             .collect()
     }
 
-    /// The client chooses a mechanism.
+    /// Selects the mechanism that the client requested in SaslHandshake.
     ///
     /// # Errors
-    /// It is not offered.
+    /// Fails if the mechanism is not enabled.
     pub fn choose(&mut self, name: &str, version: i16) -> Result<(), ErrorCode> {
         let chosen = Mechanism::find(name).filter(|one| self.mechanisms.contains(one));
         let chosen = chosen.ok_or(ErrorCode::UNSUPPORTED_SASL_MECHANISM)?;
@@ -174,10 +180,10 @@ impl Login {
         Ok(())
     }
 
-    /// The client's next message.
+    /// Processes the client's next SASL message.
     ///
     /// # Errors
-    /// The login has failed. The connection must be closed.
+    /// Fails if authentication is rejected. The caller must close the connection.
     pub fn on_message(&mut self, message: &[u8]) -> Result<LoginAnswer, SecurityError> {
         let go_on = |message| LoginAnswer {
             message,
@@ -203,8 +209,8 @@ impl Login {
         }
     }
 
-    /// Has another thread check the message, if that takes a hash of the password. Returns whether
-    /// it does: [`Self::take_checked`] then has the result.
+    /// Hands a PLAIN message to the hashing thread and returns `true`. Poll [`Self::take_checked`]
+    /// for the result. Returns `false` for other messages.
     #[doc(hidden)]
     pub fn check_later(&mut self, message: &[u8]) -> bool {
         let is_plain = matches!(self.state, State::Chosen(Mechanism::Plain));
@@ -222,7 +228,7 @@ impl Login {
         matches!(self.state, State::Checking(_))
     }
 
-    /// What [`Self::on_message`] would have given, once the other thread is done.
+    /// Returns the result of the background password check once it has finished.
     #[doc(hidden)]
     pub fn take_checked(&mut self) -> Option<Result<LoginAnswer, SecurityError>> {
         let State::Checking(result) = &mut self.state else {
@@ -237,10 +243,11 @@ impl Login {
         Some(user.and_then(|user| self.finish(user, Vec::new())))
     }
 
-    /// A login goes by the users at its first message, however long ago its mechanism was chosen.
+    /// Takes a snapshot of the current users at the first message of a SASL exchange. A snapshot
+    /// taken earlier, at SaslHandshake, could be stale by then.
     fn look_up_users(&mut self) {
         if matches!(self.state, State::Chosen(_)) {
-            self.users = (self.users_of_now)();
+            self.users = (self.current_users)();
         }
     }
 
@@ -280,7 +287,8 @@ fn check_plain(users: &dyn Passwords, message: &[u8]) -> Result<String, Security
     }
 }
 
-/// For the log. The client does not learn which of the two it is.
+/// Builds the error for a failed login, without distinguishing an unknown user from a wrong
+/// password.
 fn wrong_password(user: &str) -> SecurityError {
     SecurityError::new(format!(
         "user {user:?} does not exist or has another password"

@@ -1,30 +1,35 @@
-//! TLS for listeners and clients.
+//! Builds rustls configurations for listeners and clients.
 
 pub(crate) mod certificate;
+mod chains;
 pub(crate) mod channel;
 mod encrypted_key;
 mod failures;
 mod pem;
+mod refusal;
 pub(crate) mod rules;
 pub(crate) mod stores;
 pub(crate) mod trust;
 mod verifier;
 
 use crate::SecurityError;
+use crate::tls::chains::TrustStore;
+use crate::tls::refusal::Refusal;
+use crate::tls::rules::CertificateRules;
 use crate::tls::stores::{ClientAuth, Identity, Stores};
 use crate::tls::trust::{ClientSide, Fingerprint, ListenerSide};
-use crate::tls::verifier::{AnyServer, ClientVerifier, Refusal, ServerVerifier};
+use crate::tls::verifier::{AnyServer, ClientVerifier, ServerVerifier};
 use failures::WRONG_USAGE;
 pub(crate) use failures::explain;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConfig, ClientConnection, Connection, Error, RootCertStore,
-    ServerConfig, ServerConnection, SupportedCipherSuite,
+    CertificateError, ClientConfig, ClientConnection, Connection, Error, ServerConfig,
+    ServerConnection, SupportedCipherSuite,
 };
 use std::sync::Arc;
 
@@ -39,17 +44,45 @@ fn provider_with(suites: &[SupportedCipherSuite]) -> Arc<CryptoProvider> {
     })
 }
 
-fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, SecurityError> {
-    let mut roots = RootCertStore::empty();
-    for certificate in trusted {
-        roots.add(certificate.clone()).map_err(|error| {
-            SecurityError::new(format!("a trusted certificate cannot be used: {error}"))
-        })?;
-    }
-    Ok(Arc::new(roots))
+fn trust_store(trusted: Vec<CertificateDer<'static>>) -> Result<TrustStore, SecurityError> {
+    TrustStore::new(trusted, provider().signature_verification_algorithms)
 }
 
-/// The certificate with its key. They must belong together.
+/// Returns a verifier that requires a trusted client certificate, for the listeners of
+/// `quorate-etcd`.
+///
+/// # Errors
+/// Fails if a certificate in `trusted` is malformed.
+#[doc(hidden)]
+pub fn client_chain_verifier(
+    trusted: Vec<CertificateDer<'static>>,
+) -> Result<Arc<dyn ClientCertVerifier>, SecurityError> {
+    let trusted = trust_store(trusted)?;
+    Ok(Arc::new(ClientVerifier {
+        is_mandatory: true,
+        subjects: trusted.subjects(),
+        trusted,
+        rules: CertificateRules::default(),
+    }))
+}
+
+/// Returns a verifier of servers and their host names, for the client in `quorate-etcd`.
+///
+/// # Errors
+/// Fails if a certificate in `trusted` is malformed.
+#[doc(hidden)]
+pub fn server_chain_verifier(
+    trusted: Vec<CertificateDer<'static>>,
+) -> Result<Arc<dyn ServerCertVerifier>, SecurityError> {
+    Ok(Arc::new(ServerVerifier {
+        trusted: trust_store(trusted)?,
+        checks_names: true,
+        accepts_common_name: false,
+        rules: CertificateRules::default(),
+    }))
+}
+
+/// Pairs a certificate chain with its private key, and checks that they match.
 fn certified(identity: Identity) -> Result<Arc<SingleCertAndKey>, SecurityError> {
     let subject = identity.details.subject;
     let key = provider().key_provider.load_private_key(identity.key);
@@ -75,7 +108,7 @@ fn unusable(error: impl std::fmt::Display) -> SecurityError {
     SecurityError::new(format!("TLS cannot be set up: {error}"))
 }
 
-/// What a listener shows and asks for.
+/// Builds the TLS configuration of a listener.
 pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ListenerSide>, SecurityError> {
     let Some(identity) = stores.identity else {
         return Err(SecurityError::new(
@@ -107,14 +140,11 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ListenerSide>, Security
                  ssl.truststore.location",
             ));
         }
-        let roots = roots(&stores.trusted)?;
-        let mut verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
-        if stores.client_auth == ClientAuth::Requested {
-            verifier = verifier.allow_unauthenticated();
-        }
+        let trusted = trust_store(stores.trusted)?;
         Arc::new(ClientVerifier {
-            inner: verifier.build().map_err(unusable)?,
-            trusted: stores.trusted,
+            is_mandatory: stores.client_auth != ClientAuth::Requested,
+            subjects: trusted.subjects(),
+            trusted,
             rules: stores.rules,
         })
     };
@@ -143,18 +173,17 @@ fn server_verifier(
             "no certificate is trusted. Set ssl.truststore.location",
         ));
     }
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots(&trusted)?, provider());
     let fingerprint = Fingerprint::of(&trusted, &stores.rules);
     let verifier = ServerVerifier {
-        inner: verifier.build().map_err(unusable)?,
-        trusted,
+        trusted: trust_store(trusted)?,
         checks_names: stores.checks_names,
+        accepts_common_name: true,
         rules: stores.rules.clone(),
     };
     Ok((Arc::new(verifier), fingerprint))
 }
 
-/// What a client shows and whom it trusts.
+/// Builds the TLS configuration of a client.
 pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientSide>, SecurityError> {
     let (verifier, fingerprint) = server_verifier(&stores)?;
     let builder = ClientConfig::builder_with_provider(provider_with(&stores.suites))
@@ -173,8 +202,8 @@ pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientSide>, SecurityErro
     }))
 }
 
-/// Has a client and a listener of this process shake hands.
-pub(crate) fn shake_hands(
+/// Runs an in-memory TLS handshake between a client and a listener configuration.
+pub(crate) fn handshake_in_memory(
     client: Arc<ClientSide>,
     listener: Arc<ListenerSide>,
     host: &str,
@@ -197,8 +226,8 @@ pub(crate) fn shake_hands(
     Ok(())
 }
 
-/// Whether other nodes may take a certificate that its own node does not: they may have another
-/// trust store or other rules, or know the node by another name.
+/// Returns whether a certificate error depends on the verifier's configuration. If so, a peer with
+/// a different trust store, certificate rules or host name might accept the certificate.
 pub(crate) fn may_pass_elsewhere(error: &Error) -> bool {
     matches!(
         error,

@@ -1,4 +1,4 @@
-//! The messages of a login on the server's side of a connection.
+//! Handles SaslHandshake and SaslAuthenticate requests.
 
 use super::{Connection, ConnectionError, Slot};
 use quorate_raft::ErrorCode;
@@ -9,8 +9,8 @@ use quorate_wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use quorate_wire::{ApiKey, ApiResponse, EncodeError, Writer};
 
 impl Connection {
-    /// Has another thread hash passwords. While [`Self::is_checking_password`], the caller must ask
-    /// for the next request from time to time.
+    /// Moves password hashing to a worker thread. The caller must keep polling for requests while
+    /// [`Self::is_checking_password`] is true.
     #[must_use]
     pub(crate) fn hashing_elsewhere(mut self) -> Self {
         self.hashes_elsewhere = true;
@@ -21,7 +21,7 @@ impl Connection {
         self.login().is_some_and(|login| login.is_checking())
     }
 
-    /// The client chooses how to log in.
+    /// Handles a SaslHandshake request, which selects the mechanism.
     pub(super) fn on_handshake(
         &mut self,
         slot: Slot,
@@ -42,11 +42,12 @@ impl Connection {
                 }
             }
         }
-        self.say(slot, &response.into())?;
+        self.queue_response(slot, &response.into())?;
         refused.map_or(Ok(()), |error| Err(ConnectionError::Login(error)))
     }
 
-    /// The client's next message in a login. It has no slot if the client began with version 0.
+    /// Handles a SASL message. `slot` is `None` for the headerless messages that follow a v0
+    /// handshake.
     pub(super) fn on_login_message(
         &mut self,
         slot: Option<Slot>,
@@ -54,7 +55,7 @@ impl Connection {
     ) -> Result<(), ConnectionError> {
         let Some(login) = &mut self.login else {
             let slot = slot.expect("only a login has bare messages");
-            return self.say(slot, &refusal(ErrorCode::ILLEGAL_SASL_STATE).into());
+            return self.queue_response(slot, &refusal(ErrorCode::ILLEGAL_SASL_STATE).into());
         };
         if self.hashes_elsewhere && login.check_later(message) {
             self.login_slot = slot;
@@ -64,7 +65,7 @@ impl Connection {
         self.respond_to_login(slot, outcome)
     }
 
-    /// Responds to a password that another thread has checked.
+    /// Sends the SASL response if the background password check has finished.
     pub(super) fn finish_check(&mut self) -> Result<(), ConnectionError> {
         match self.login.as_mut().and_then(|login| login.take_checked()) {
             Some(outcome) => self.respond_to_login(self.login_slot, outcome),
@@ -84,7 +85,7 @@ impl Connection {
                     session_lifetime_ms: i64::try_from(answer.lifetime_ms).unwrap_or(i64::MAX),
                     ..Default::default()
                 };
-                self.say(slot, &response.into())
+                self.queue_response(slot, &response.into())
             }
             (None, Ok(answer)) => {
                 let mut out = Writer::appending_to(std::mem::take(&mut self.output));
@@ -103,14 +104,17 @@ impl Connection {
             }
             (slot, Err(error)) => {
                 if let Some(slot) = slot {
-                    self.say(slot, &refusal(ErrorCode::SASL_AUTHENTICATION_FAILED).into())?;
+                    self.queue_response(
+                        slot,
+                        &refusal(ErrorCode::SASL_AUTHENTICATION_FAILED).into(),
+                    )?;
                 }
                 Err(ConnectionError::Login(error))
             }
         }
     }
 
-    pub(super) fn say(
+    pub(super) fn queue_response(
         &mut self,
         slot: Slot,
         response: &ApiResponse,
@@ -120,8 +124,8 @@ impl Connection {
     }
 }
 
-/// What a client may ask before it has logged in.
-pub(super) fn may_come_early(api: ApiKey) -> bool {
+/// Returns whether `api` is allowed before authentication.
+pub(super) fn is_allowed_before_login(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
@@ -134,7 +138,7 @@ pub(super) fn not_logged_in(api: ApiKey) -> ConnectionError {
     )))
 }
 
-/// Who fails does not learn why: it would tell who is a user.
+/// Builds a SASL error response whose text does not reveal whether the user exists.
 fn refusal(error_code: ErrorCode) -> SaslAuthenticateResponse {
     let text = match error_code {
         ErrorCode::ILLEGAL_SASL_STATE => "this listener asks for no login",

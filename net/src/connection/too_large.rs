@@ -1,8 +1,8 @@
-//! Responds to a Produce above the limit with MESSAGE_TOO_LARGE, without keeping it in memory.
-//! After a closed connection, a producer would send the same request again until its time is over.
+//! Rejects an oversized Produce with MESSAGE_TOO_LARGE without buffering it. If the connection were
+//! closed instead, the producer would retry until its timeout.
 //!
-//! The batch of an idempotent producer has sequence numbers, so only the leader may refuse it. Such
-//! a request is passed on with the header of its batch.
+//! An idempotent producer's batch has sequence numbers, so only the leader may reject it. Such a
+//! request is passed on with just its batch header.
 
 use super::{Connection, ConnectionError, Inbound, Stage};
 use bytes::Bytes;
@@ -12,15 +12,17 @@ use quorate_wire::frame::FrameError;
 use quorate_wire::produce::ProduceRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Reader, RequestHeader};
 
-/// A larger frame ends its connection. Kafka's default limit is the same.
+/// The largest oversized Produce request that is skipped and answered with an error. A larger one
+/// closes the connection. The value matches Kafka's default request size limit.
 const DISCARDED_BYTES_MAX: usize = 100 << 20;
-/// The bytes of a frame in which its records must begin.
+/// The number of leading bytes of an oversized frame that are parsed. The records must start within
+/// them.
 const START_BYTES: usize = 1024;
-/// The header of a batch, and the byte in it with the sign of the producer id.
+/// The size of a record batch header.
 const BATCH_HEADER_BYTES: usize = 61;
 const PRODUCER_ID_AT: usize = 43;
 
-/// A request that is being discarded.
+/// An oversized Produce request whose remaining bytes are being read and dropped.
 #[derive(Debug)]
 pub(super) struct Discarded {
     header: RequestHeader,
@@ -30,10 +32,11 @@ pub(super) struct Discarded {
 }
 
 impl Connection {
-    /// Starts to discard the frame that caused `error`. False: too little of it has arrived.
+    /// Starts discarding the frame that caused `error`. Returns `false` if more bytes are needed
+    /// first.
     ///
     /// # Errors
-    /// `error`, unless the frame is a Produce that expects a response.
+    /// Returns `error` unless the frame is a Produce that expects a response.
     pub(super) fn discard_produce(&mut self, error: FrameError) -> Result<bool, ConnectionError> {
         let FrameError::TooLarge { length, bytes_max } = error else {
             return Err(error.into());
@@ -62,7 +65,11 @@ impl Connection {
         Ok(true)
     }
 
-    /// Acts after the last byte of the frame: clients do not expect a response earlier.
+    /// Completes an oversized Produce request once its last byte has arrived. Clients do not expect
+    /// a response any earlier.
+    ///
+    /// The request of an idempotent producer is returned, because only the leader may reject it.
+    /// Any other is answered here with MESSAGE_TOO_LARGE.
     pub(super) fn finish_discarded(&mut self) -> Result<Option<Inbound>, ConnectionError> {
         let Some(discarded) = self.too_large.take_if(|_| !self.input.is_discarding()) else {
             return Ok(None);
@@ -74,7 +81,7 @@ impl Connection {
         } = *discarded;
         let mut slot = self.open_slot(ApiKey::Produce, header.api_version, header.correlation_id);
         let Some(request) = idempotent else {
-            return self.say(slot, &response).map(|()| None);
+            return self.queue_response(slot, &response).map(|()| None);
         };
         slot.stage = Stage::Discarded;
         Ok(Some(Inbound {

@@ -1,4 +1,4 @@
-//! One accepted connection of a set, and what it takes of the set's memory.
+//! The state and memory accounting of one accepted connection.
 
 use super::warnings::host_of;
 use super::{RECEIVE_BYTES_MIN, SHARE_BYTES};
@@ -10,7 +10,8 @@ use std::borrow::Cow;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-/// Edits requests and responses for a program whose service does not know [`Slot::access`].
+/// Callbacks that rewrite requests and responses for applications whose handlers do not use
+/// [`Slot::access`].
 ///
 /// [`Slot::access`]: crate::Slot::access
 pub(crate) type Editor = (
@@ -26,44 +27,49 @@ pub(super) struct Entry {
 
 pub(super) struct Open {
     pub(super) socket: Arc<OwnedFd>,
-    /// The principal, and the encryption.
+    /// The connection's principal, permissions and TLS state.
     pub(super) security: ConnectionSecurity,
     pub(super) protocol: Connection,
-    /// For the next receive; none while one is under way, unless a large frame arrives in place.
+    /// The reusable receive buffer, or `None` while a receive is using it. Large frames are
+    /// received into their own buffer instead.
     pub(super) spare: Option<Vec<u8>>,
     pub(super) receiving: bool,
     pub(super) sending: bool,
-    /// It waits between two pieces of a response.
+    /// Whether sending is paused between two chunks of a large response.
     pub(super) is_paused: bool,
-    /// The count of appended bytes up to which it has used its credit.
+    /// The baseline for pacing large responses, as a value of the event loop's running total of
+    /// Produce bytes.
+    ///
+    /// The connection may send one byte without pausing for each byte produced beyond this
+    /// baseline. Sending such bytes advances the baseline.
     pub(super) credit_from: u64,
-    /// Bytes of the buffer being sent that the kernel has, and that it has not.
+    /// The bytes of the current send buffer that the kernel has accepted.
     pub(super) sent: usize,
     pub(super) unsent: usize,
     pub(super) is_ready: bool,
     pub(super) is_dirty: bool,
-    /// It is in `starved`.
+    /// Whether reads are paused for lack of memory.
     pub(super) is_starved: bool,
     pub(super) closing: bool,
-    /// Its login has failed, and it waits to be refused.
+    /// Whether authentication has failed and the rejection is being delayed.
     pub(super) is_held: bool,
     pub(super) requests_open: usize,
-    /// When it began.
+    /// When the connection was accepted.
     pub(super) since: Instant,
-    /// When bytes last came.
+    /// When data was last received.
     pub(super) received: Instant,
-    /// Bytes of the frames of these requests.
+    /// The total frame size of the outstanding requests.
     pub(super) in_flight_bytes: usize,
-    /// What is in the sums over all connections for this one.
+    /// The memory currently charged to the budgets for this connection.
     pub(super) counted: Account,
-    /// When bytes last came or went.
+    /// When data was last sent or received.
     pub(super) active: Instant,
-    /// When the kernel last took some of the responses.
+    /// When a send last started or made progress.
     pub(super) sent_at: Instant,
-    /// When the receive under way, or the last one, began.
+    /// When the most recent receive was submitted.
     pub(super) asked_at: Instant,
-    /// How long the request that is arriving was waited for until the last receive ended, in ns:
-    /// the time in which nobody read is not the sender's fault.
+    /// The nanoseconds spent waiting for the client to send the current, incomplete request. This
+    /// excludes the receive in progress, and any time during which the node had paused reading.
     pub(super) frame_ns: u64,
 }
 
@@ -75,7 +81,8 @@ pub(super) struct Account {
 }
 
 impl Account {
-    /// What is beyond the share, and comes out of the common budget.
+    /// Returns the number of buffered request bytes above the per-connection allowance
+    /// [`SHARE_BYTES`]. Only these count against the shared memory budget.
     pub(super) fn request_excess(self) -> usize {
         self.requests.saturating_sub(SHARE_BYTES)
     }
@@ -116,11 +123,11 @@ impl Open {
         }
     }
 
-    /// Passes on what the connection has proved about the sender, in place of the sender's claims.
+    /// Replaces the identity claimed in a request with the connection's verified identity.
     pub(super) fn name_sender(&self, inbound: &mut Inbound) {
         inbound.slot.access = self.security.access();
         match &mut inbound.request {
-            // The description of a group shows them.
+            // DescribeGroups reports each member's client ID and host.
             ApiRequest::JoinGroup(request) => {
                 request.client_id = inbound.header.client_id.take().unwrap_or_default().into();
                 request.client_host = format!("/{}", host_of(&self.socket));
@@ -138,17 +145,18 @@ impl Open {
         }
     }
 
-    /// Whether it keeps more of what arrives than its share.
+    /// Returns whether the input buffer has reached the connection's guaranteed share of memory.
     pub(super) fn has_large_frame(&self) -> bool {
         self.protocol.input.held() >= SHARE_BYTES
     }
 
-    /// Whether the client has still to prove who it is.
-    pub(super) fn is_entering(&self) -> bool {
+    /// Returns whether the TLS handshake or SASL login is still incomplete.
+    pub(super) fn is_authenticating(&self) -> bool {
         !self.security.channel.is_open() || self.protocol.waits_for_login()
     }
 
-    /// How long the request that is arriving has been waited for.
+    /// Returns how many milliseconds the node has waited for the client to send the rest of the
+    /// current request.
     pub(super) fn frame_ms(&self, now: Instant) -> u64 {
         now.ms_since(self.asked_at) + self.frame_ns / 1_000_000
     }

@@ -1,10 +1,10 @@
-//! Where a request came from: the name of its connection, and its place among the responses.
+//! Identifies the connection and response slot of a request.
 
 use crate::Slot;
 use quorate_raft::Instant;
 use quorate_wire::ApiRequest;
 
-/// Names a connection; never the same for two connections of a set.
+/// A connection identifier that is unique within its set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ConnectionId {
     pub(super) index: u32,
@@ -12,7 +12,7 @@ pub struct ConnectionId {
 }
 
 impl ConnectionId {
-    /// Names a connection that no set has, for those who have requests from elsewhere.
+    /// Creates an ID from a number, for requests that do not come from a connection set.
     #[must_use]
     pub fn of_number(number: u64) -> Self {
         Self {
@@ -21,42 +21,44 @@ impl ConnectionId {
         }
     }
 
-    /// The same as a number.
+    /// Returns the ID as a single number.
     #[must_use]
     pub fn number(self) -> u64 {
         u64::from(self.generation) << 32 | u64::from(self.index)
     }
 }
 
-/// Where a request came from, for its response.
+/// The information needed to route a response back to its request.
 #[derive(Clone, Copy, Debug)]
 pub struct Origin {
-    /// The connection.
+    /// The connection on which the request arrived.
     pub connection: ConnectionId,
-    /// The place in its order of responses.
+    /// The request's position in the connection's response order.
     pub slot: Slot,
-    /// Version of the API that was asked in.
+    /// The API version of the request.
     pub version: i16,
-    /// Bytes of the frame, in flight until it gets a response.
+    /// The request's frame size, which is charged to the memory budget until it completes.
     pub frame_bytes: usize,
-    /// When its connection last received something.
+    /// The approximate arrival time of the request: the time of the connection's last receive
+    /// before the request was decoded.
     pub received: Instant,
 }
 
-/// A byte of a question costs the raft loop as much as so many of a Produce: it is decoded and
-/// encoded field by field.
-const QUESTION_WEIGHT: usize = 8;
+/// How many times more a byte costs to process in a non-Produce request than in a Produce request.
+/// Non-Produce requests cost more because they are processed field by field.
+const NON_PRODUCE_WEIGHT: usize = 8;
 
-/// What each request costs besides, as bytes of Produce.
+/// The fixed processing cost of any request. One unit is the cost of one byte of a Produce request.
 const REQUEST_WEIGHT: usize = 1024;
 
 impl Origin {
-    /// What `request`, which came from here, costs the raft loop, in bytes of Produce.
+    /// Estimates how much work `request` causes for the Raft event loop. One unit is the cost of
+    /// one byte of a Produce request.
     #[must_use]
     pub fn weight(&self, request: &ApiRequest) -> usize {
         let bytes = match request {
             ApiRequest::Produce(_) => self.frame_bytes,
-            _ => self.frame_bytes * QUESTION_WEIGHT,
+            _ => self.frame_bytes * NON_PRODUCE_WEIGHT,
         };
         bytes + REQUEST_WEIGHT
     }

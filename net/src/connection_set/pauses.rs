@@ -1,10 +1,12 @@
-//! Pauses between the pieces of a large response, while clients append.
+//! Paces the chunks of large responses while clients are producing.
 //!
-//! A loop that sends piece after piece never sleeps, and the threads that a commit needs wait for
-//! its CPU. A piece costs least just after a commit has started, because the loop then only waits
-//! for the disk and the followers. So each Produce ends the pause.
+//! A loop that sends chunks back to back never sleeps, which delays the threads that a commit
+//! needs. A chunk is cheapest just after a commit has started, when the loop is only waiting for
+//! the disk and the followers. So a connection pauses after each chunk, and the next Produce or a
+//! timer ends the pause.
 //!
-//! A connection sends as many bytes as clients append without a pause, so no consumer falls behind.
+//! Each produced byte also earns every connection a byte of *credit* to send without pausing, so
+//! that consumers keep up.
 
 use super::ConnectionSet;
 use super::open::Open;
@@ -12,11 +14,15 @@ use quorate_raft::Instant;
 use quorate_ring::Ring;
 use rustix::net::{SendFlags, send};
 
-/// The pause that no Produce ends, in ns, by the time since the last Produce, in ms. The short
-/// pause lets a client or follower run that a stall has made late.
+/// How long to pause between the chunks of a large response, depending on how recently a Produce
+/// arrived.
+///
+/// Each entry is `(age_ms, pause_ns)`. The first entry whose `age_ms` exceeds the time since the
+/// last Produce applies. The second, shorter pause lets a stalled client or follower run.
 const PAUSES: [(u64, u64); 2] = [(5, 1_500_000), (100, 500_000)];
 
-/// Older appends give a connection no credit.
+/// The cap on a connection's send credit, in bytes. Credit is earned as clients produce, and lets
+/// the connection send chunks of a large response without pausing.
 const CREDIT_BYTES_MAX: u64 = 4 << 20;
 
 #[derive(Default)]
@@ -25,7 +31,7 @@ pub(super) struct Pauses {
     produced_bytes: u64,
     has_new_commit: bool,
     connections: Vec<u32>,
-    /// The latest end of the pause of all `connections`.
+    /// When the connections that are pausing between chunks of a large response resume sending.
     pub(super) end: Option<Instant>,
 }
 
@@ -39,7 +45,11 @@ impl Pauses {
         }
     }
 
-    /// A piece of this size leaves. The connection pauses after it if that is needed.
+    /// Decides whether a connection must pause after sending a chunk of a large response.
+    ///
+    /// Each byte that clients produce earns the connection one byte of send credit. If the credit
+    /// covers the chunk, the chunk is deducted from it. Otherwise the connection pauses, provided
+    /// that a client has produced recently.
     pub(super) fn on_piece(&mut self, index: u32, open: &mut Open, bytes: usize, now: Instant) {
         if self.credit(open) >= bytes as u64 {
             open.credit_from = self.produced_bytes - self.credit(open) + bytes as u64;
@@ -62,9 +72,11 @@ impl Pauses {
 }
 
 impl ConnectionSet {
-    /// Sends the next piece of each large response, if a commit has started in this turn.
+    /// Resumes the large responses that are paused between chunks, if a Produce request has arrived
+    /// during the pause.
     ///
-    /// Call it last in a turn: the operations of the commit reach the kernel first.
+    /// Call this last in an event loop iteration, so that the I/O for committing the Produce
+    /// reaches the kernel first.
     #[inline]
     pub fn send_pieces(&mut self, ring: &mut Ring) {
         if self.pauses.has_new_commit {
@@ -89,7 +101,7 @@ impl ConnectionSet {
             let is_sent = may_lend && !has_credit && open.send_piece(self.now);
             may_lend &= !is_sent;
             open.is_paused = is_sent;
-            self.settle(index);
+            self.account_and_mark_dirty(index);
             is_sent
         });
         self.pauses.has_new_commit = false;
@@ -99,8 +111,11 @@ impl ConnectionSet {
 }
 
 impl Open {
-    /// Sends a piece at once, which saves a copy and several turns. `false` leaves it to the ring,
-    /// which also waits for a full socket and reports errors.
+    /// Sends the next chunk of a large response with a non-blocking system call, which saves a copy
+    /// and several event loop iterations.
+    ///
+    /// Returns `false` if nothing was sent. The caller then uses a regular asynchronous send, which
+    /// handles full sockets and errors.
     fn send_piece(&mut self, now: Instant) -> bool {
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
         let is_possible = !self.sending && !self.closing && !self.security.channel.is_encrypted();
@@ -156,7 +171,7 @@ mod tests {
         );
     }
 
-    /// A large response begins just after a Produce.
+    /// Returns a fixture that starts streaming a large response just after a Produce.
     fn streaming() -> One {
         let mut one = One::new();
         one.client.set_nonblocking(true).unwrap();
@@ -185,7 +200,8 @@ mod tests {
         one
     }
 
-    /// Turns until the set waits for neither the kernel nor the client. Returns the new bytes.
+    /// Runs the loop until all started sends are delivered. Returns the number of new bytes
+    /// received.
     fn drain(one: &mut One, received: &mut Vec<u8>) -> usize {
         let before = received.len();
         loop {

@@ -1,29 +1,29 @@
-//! Which connections must go: those that stand idle, those whose request takes too long to arrive,
-//! and, when memory is short, those that keep it and do nothing with it.
+//! Closes connections that are idle, send requests too slowly, or hold memory without progress
+//! while memory is short.
 //!
-//! Nothing is closed silently: each is counted, and a closing under pressure is a warning.
+//! Every close is counted, and closes under memory pressure are logged as warnings.
 
 use super::{ConnectionId, ConnectionSet, Open};
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
 
-/// When memory is short: how long responses may lie unread, and a large frame may not go on.
+/// How long a send or a large receive may make no progress under memory pressure.
 const STALLED_MS: u64 = 5_000;
 
-/// When memory is short: how long a large frame may take to arrive.
+/// How long a large frame may take to arrive under memory pressure.
 const FRAME_MS: u64 = 30_000;
 
-/// How long a request may take to arrive. Kafka's clients give a request up after the same time.
+/// How long a request may take to arrive. It matches the request timeout of Kafka's clients.
 const REQUEST_MS: u64 = 30_000;
 
 /// How long a TLS handshake and a login may take.
-const ENTRY_MS: u64 = 10_000;
+const AUTHENTICATION_MS: u64 = 10_000;
 
-/// A request that is this large has another second, and one more for each further part: a large one
-/// may come over a slow link, and a connection cannot be held by less.
+/// The minimum transfer rate for large requests. To allow for slow networks, the timeout for
+/// receiving a request grows by one second each time this many bytes arrive.
 const BYTES_PER_SECOND: u64 = 16 * 1024;
 
-/// A connection that was silent for so long is not in use at the moment.
+/// The idle time after which an admin client's connection is considered unused.
 const UNUSED_MS: u64 = 500;
 
 impl ConnectionSet {
@@ -38,7 +38,8 @@ impl ConnectionSet {
                 && open.frame_ms(now) > least_ms + earned_ms
         };
         // A client that has not logged in has less time, and costs little meanwhile.
-        let lingers = |open: &Open| open.is_entering() && now.ms_since(open.since) > ENTRY_MS;
+        let lingers =
+            |open: &Open| open.is_authenticating() && now.ms_since(open.since) > AUTHENTICATION_MS;
         for index in 0..self.slots.len() {
             let open = self.slots[index].open.as_ref();
             if open.is_some_and(|open| !open.closing && lingers(open)) {
@@ -54,19 +55,19 @@ impl ConnectionSet {
         }
     }
 
-    /// Closes what has been idle for too long.
+    /// Closes connections that have exceeded the idle timeout.
     pub(super) fn close_idle(&mut self, now: Instant) {
         let idle_ms = self.limits.idle_ms;
         let is_idle = |open: &Open| {
             let is_silent = now.ms_since(open.active) > idle_ms && open.requests_open == 0;
-            let is_deaf = open.sending && now.ms_since(open.sent_at) > idle_ms;
-            is_silent || is_deaf
+            let is_not_reading = open.sending && now.ms_since(open.sent_at) > idle_ms;
+            is_silent || is_not_reading
         };
         let closed = self.close_where(is_idle);
         self.stats.idle_closed += closed;
     }
 
-    /// Closes a connection of an admin client that does not use it at the moment.
+    /// Closes the connection if it belongs to an idle librdkafka admin client.
     pub(super) fn close_idle_admin(&mut self, connection: ConnectionId) {
         let entry = &self.slots[connection.index as usize];
         let is_idle = |open: &Open| {
@@ -79,11 +80,12 @@ impl ConnectionSet {
         }
     }
 
-    /// Closes what keeps others waiting, if others must wait.
-    pub(super) fn relieve(&mut self, now: Instant) {
+    /// Closes stalled connections if a memory budget is exhausted.
+    pub(super) fn shed_stalled(&mut self, now: Instant) {
         if self.limits.answers.is_exhausted() {
-            let is_deaf = |open: &Open| open.sending && now.ms_since(open.sent_at) > STALLED_MS;
-            let closed = self.close_where(is_deaf);
+            let is_not_reading =
+                |open: &Open| open.sending && now.ms_since(open.sent_at) > STALLED_MS;
+            let closed = self.close_where(is_not_reading);
             self.shed(
                 closed,
                 "left their responses unread while the memory for responses was used up \
@@ -112,12 +114,16 @@ impl ConnectionSet {
         }
     }
 
-    /// The one that may go on does not: those that wait with it are halves of requests as well, so
-    /// the oldest of them give up their memory, lest each is waited for in turn. No more of them
-    /// than needed: the youngest may be whole requests of which nobody has read the rest.
+    /// Frees request memory by closing connections that are waiting for memory with a partially
+    /// received request. Returns the number closed.
+    ///
+    /// While memory is exhausted, only one connection at a time may read. This method runs when
+    /// that connection stalls, so that the others need not time out one by one. It closes the
+    /// longest-waiting connections first, and stops once the budget has free space. Newer ones may
+    /// be healthy clients whose data has simply not been read.
     fn close_starved(&mut self) -> u64 {
         let mut bytes = self.limits.requests.over();
-        bytes = bytes.saturating_sub(self.bytes_on_their_way_back());
+        bytes = bytes.saturating_sub(self.bytes_held_by_closing());
         let mut due = Vec::new();
         for index in &self.starved {
             let Some(open) = self.open_at(*index).filter(|open| open.requests_open == 0) else {
@@ -133,8 +139,8 @@ impl ConnectionSet {
         due.len() as u64
     }
 
-    /// What closed connections keep until the kernel has let go of them.
-    fn bytes_on_their_way_back(&self) -> usize {
+    /// Returns the request budget still held by closing connections until their I/O completes.
+    fn bytes_held_by_closing(&self) -> usize {
         let open = self.slots.iter().filter_map(|entry| entry.open.as_ref());
         let closing = open.filter(|open| open.closing);
         closing.map(|open| open.counted.request_excess()).sum()
@@ -147,7 +153,7 @@ impl ConnectionSet {
         }
     }
 
-    /// Closes all connections of which `is_due`. How many.
+    /// Closes all connections that satisfy `is_due`, and returns their number.
     fn close_where(&mut self, is_due: impl Fn(&Open) -> bool) -> u64 {
         let mut closed = 0;
         for index in 0..self.slots.len() {
@@ -171,7 +177,8 @@ mod tests {
             self.set.open_at(0).unwrap().protocol.buffered()
         }
 
-        /// Sends `bytes` each second. Whether the connection is still open after `seconds`.
+        /// Sends `bytes` every second, and returns whether the connection is still open after
+        /// `seconds`.
         fn survives(&mut self, seconds: u64, bytes: &[u8]) -> bool {
             for _ in 0..seconds {
                 let before = self.arrived();
@@ -189,7 +196,7 @@ mod tests {
         }
     }
 
-    /// The start of a produce request of 9 MB.
+    /// Returns the first bytes of a 9 MB Produce request.
     fn start() -> Vec<u8> {
         [&9_000_000_i32.to_be_bytes()[..], &[0, 0, 0, 4]].concat()
     }
@@ -218,7 +225,7 @@ mod tests {
         assert!(!one.survives(40, &[0]));
     }
 
-    /// The time before a request begins does not count.
+    /// Checks that idle time before a request does not count toward the timeout for receiving it.
     #[test]
     fn a_request_after_a_long_pause_has_its_full_time() {
         let mut one = One::new();

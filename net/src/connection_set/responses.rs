@@ -1,4 +1,4 @@
-//! Writes responses to their connections: with the codec, from a template, or one for many.
+//! Queues responses: encoded individually, from a template, or encoded once for many connections.
 
 use super::{ConnectionSet, Origin};
 use bytes::Bytes;
@@ -9,10 +9,10 @@ use quorate_wire::{ApiResponse, ListenerKind, Writer};
 use std::borrow::Cow;
 
 impl ConnectionSet {
-    /// Responds to a request; nothing happens if its connection is gone.
+    /// Responds to a request. Does nothing if its connection is gone.
     ///
-    /// A response that its version can't express is a bug of ours, but never a stranger's way to
-    /// stop the node: it costs its connection.
+    /// A response that cannot be encoded in the request's version is a bug, but it only closes the
+    /// connection, so that a client cannot crash the node.
     pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
         let (index, editor) = (origin.connection.index, self.editor);
         let Some(open) = self.finish(origin) else {
@@ -32,7 +32,7 @@ impl ConnectionSet {
                 if open.protocol.buffered() > 0 {
                     self.mark_ready(index);
                 }
-                self.settle(index);
+                self.account_and_mark_dirty(index);
             }
             Err(error) => {
                 let (api, version) = (response.api(), origin.version);
@@ -47,12 +47,12 @@ impl ConnectionSet {
         }
     }
 
-    /// Responds to the Fetch of a peer from a template. Returns false if that needs
-    /// [`Self::respond`].
+    /// Responds to a peer's Fetch by inserting `records` into the pre-encoded response `template`.
+    /// Returns `false` if the caller must use [`Self::respond`] instead.
     #[doc(hidden)]
     #[inline]
     pub fn respond_like(&mut self, origin: Origin, template: &Template, records: &[Bytes]) -> bool {
-        // A client may have lost its rights meanwhile.
+        // Client responses need the full path, which rechecks permissions.
         let is_plain = self.kind == ListenerKind::Controller
             && self.editor.is_none()
             && records.iter().map(Bytes::len).sum::<usize>() < LARGE_FRAME_BYTES;
@@ -62,7 +62,8 @@ impl ConnectionSet {
         is_plain
     }
 
-    /// As [`Self::respond`] for each origin. Those with `version` share one encoded body.
+    /// Sends the same response to all `origins`, encoding it only once for those that use
+    /// `version`.
     #[doc(hidden)]
     pub fn respond_to_all(
         &mut self,
@@ -97,6 +98,6 @@ impl ConnectionSet {
         if open.protocol.buffered() > 0 {
             self.mark_ready(origin.connection.index);
         }
-        self.settle(origin.connection.index);
+        self.account_and_mark_dirty(origin.connection.index);
     }
 }

@@ -6,11 +6,14 @@ use quorate_ring::Ring;
 use quorate_wire::ListenerKind;
 use std::io;
 
-/// Room for a receive once one was full. A large frame arrives in place after half as many bytes.
+/// The size to which a connection's receive buffer grows after a receive has filled it.
+///
+/// Once half this many bytes of a large frame have arrived, the rest may be received directly into
+/// a buffer for that frame.
 const RECEIVE_BYTES_MAX: usize = 32 * 1024;
 
 impl ConnectionSet {
-    /// The bytes that its sockets have received and sent.
+    /// Returns the total bytes received and sent on the set's sockets.
     #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> (u64, u64) {
@@ -40,7 +43,7 @@ impl ConnectionSet {
                 if open.spare.is_some() {
                     open.protocol.input.give_back(buf);
                     self.mark_ready(index);
-                    return self.settle(index);
+                    return self.account_and_mark_dirty(index);
                 }
                 let taken = open.security.channel.received(&buf, &mut open.protocol);
                 if let Err(error) = taken {
@@ -56,7 +59,7 @@ impl ConnectionSet {
                 buf.clear();
                 open.spare = Some(buf);
                 self.mark_ready(index);
-                self.settle(index);
+                self.account_and_mark_dirty(index);
             }
             _ => self.close(index),
         }
@@ -95,13 +98,13 @@ impl ConnectionSet {
                         open.sent,
                         tag | SEND << OP_SHIFT | u64::from(index),
                     );
-                    self.settle(index);
+                    self.account_and_mark_dirty(index);
                     return;
                 }
                 if !buf.is_empty() {
                     open.security.channel.recycle(buf, &mut open.protocol);
                 }
-                // Room for more responses may let more requests in.
+                // Freed output space may unblock buffered requests.
                 if open.protocol.may_have_request() {
                     self.mark_ready(index);
                 } else if open.receiving
@@ -112,7 +115,7 @@ impl ConnectionSet {
                     self.count(index);
                     return;
                 }
-                self.settle(index);
+                self.account_and_mark_dirty(index);
             }
             _ => self.close(index),
         }
@@ -120,7 +123,7 @@ impl ConnectionSet {
 
     pub(super) fn start_io(&mut self, ring: &mut Ring) {
         if !self.starved.is_empty() || self.favoured.is_some() {
-            self.feed_starved();
+            self.resume_starved();
         }
         let is_short = self.limits.requests.is_used();
         let is_tight = self.limits.answers.is_tight();
@@ -186,13 +189,13 @@ impl ConnectionSet {
         dirty.clear();
         self.dirty = dirty;
         for index in large {
-            self.watch_leaving(index);
+            self.track_delivery(index);
         }
     }
 }
 
 impl Open {
-    /// Starts a send, if there is anything to send. Returns its bytes.
+    /// Starts a send if there is output, and returns its size.
     fn send(&mut self, ring: &mut Ring, user: u64) -> Option<usize> {
         if !self.security.channel.is_encrypted() {
             if !self.protocol.has_output() {

@@ -1,15 +1,14 @@
-//! Which of the connections that have used their share is read from, when the common budget for
-//! requests is used up.
+//! Prevents deadlock when the shared request budget is exhausted.
 //!
-//! Requests that are whole end by themselves, and give their memory back. Frames that have half
-//! arrived end only if somebody reads on, so that if they were all that fills the budget nothing
-//! would ever go on: the oldest is read from all the same, one at a time and to the end of its
-//! frame. The budget is exceeded by no more than that frame. If it stalls, `pressure` closes it.
+//! Complete requests free their memory when they finish, but partial frames only do so if reading
+//! continues. If partial frames filled the budget, nothing could progress. So the oldest paused
+//! connection is allowed to finish its frame, one connection at a time, which exceeds the budget by
+//! at most that frame. If it stalls, `pressure` closes it.
 
 use super::{ConnectionSet, Open, SHARE_BYTES};
 
 impl ConnectionSet {
-    /// A connection waits for memory.
+    /// Pauses reading from a connection until request memory is available.
     pub(super) fn starve(&mut self, index: u32) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_starved = true;
@@ -18,7 +17,7 @@ impl ConnectionSet {
         }
     }
 
-    /// It waits no more.
+    /// Resumes reading from a connection that was waiting for memory.
     pub(super) fn unstarve(&mut self, index: u32) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_starved = false;
@@ -28,9 +27,11 @@ impl ConnectionSet {
         }
     }
 
-    /// Those that had to wait for memory are looked after again: all of them once there is some,
-    /// else one.
-    pub(super) fn feed_starved(&mut self) {
+    /// Resumes reading from connections that are waiting for request memory.
+    ///
+    /// If the memory budget has free space, all of them resume. Otherwise only one at a time does,
+    /// so that it can finish its request.
+    pub(super) fn resume_starved(&mut self) {
         if !self.limits.requests.is_used() {
             self.favoured = None;
             while let Some(index) = self.starved.front() {
@@ -38,7 +39,7 @@ impl ConnectionSet {
             }
             return;
         }
-        let is_done = |index: u32| self.open_at(index).is_none_or(has_had_its_turn);
+        let is_done = |index: u32| self.open_at(index).is_none_or(is_finished_or_stuck);
         if self.favoured.is_some_and(is_done) {
             self.favoured = None;
         }
@@ -59,8 +60,9 @@ impl ConnectionSet {
     }
 }
 
-/// Whether a connection that was favoured has finished its frame, or cannot go on with it.
-fn has_had_its_turn(open: &Open) -> bool {
+/// Returns whether a connection should lose its permission to exceed the memory budget, because it
+/// has finished its request or cannot make progress.
+fn is_finished_or_stuck(open: &Open) -> bool {
     let is_stuck = !open.receiving && !open.is_dirty && !open.is_ready;
     let has_ended = open.is_starved || is_stuck;
     open.counted.requests < SHARE_BYTES || (has_ended && open.requests_open == 0)

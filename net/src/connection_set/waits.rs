@@ -1,5 +1,5 @@
-//! Responses and refusals of the guard. Some must wait: for the hash of a password, for a change of
-//! users or rules to be written, for a list of them, or for the pause after a failed login.
+//! Sends responses and rejections from access control. Some are deferred until a password hash, a
+//! file write, a listing or the failed-login delay has finished.
 
 use super::{ConnectionId, ConnectionSet};
 use crate::Inbound;
@@ -12,7 +12,7 @@ use std::sync::mpsc::TryRecvError;
 /// The response to a failed login waits this long. It is Kafka's default.
 const FAILED_LOGIN_MS: u64 = 100;
 
-/// Between two looks at the results of other threads.
+/// The interval for polling the results of background jobs.
 const POLL_MS: u64 = 2;
 
 enum Wait {
@@ -47,7 +47,7 @@ impl ConnectionSet {
         self.wait(index, Wait::Password);
     }
 
-    /// Nothing is sent or taken on this connection until it is refused.
+    /// Suspends the connection's I/O, and rejects it after the failed-login delay.
     pub(super) fn refuse_login(&mut self, index: u32, error: SecurityError) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_held = true;
@@ -59,7 +59,9 @@ impl ConnectionSet {
         self.wait(index, Wait::Refusal(until, error));
     }
 
-    /// Sends the response of the guard: at once, or when another thread has done its part.
+    /// Sends a response that the security layer produced instead of the request handler. If the
+    /// response depends on a background job, such as a file write, it is sent when the job
+    /// finishes.
     pub(super) fn respond_for_guard(
         &mut self,
         index: u32,
@@ -81,7 +83,7 @@ impl ConnectionSet {
         self.after_response(index, said);
     }
 
-    /// Sends a list if it is made and there is room for it.
+    /// Sends a listing of users or ACL rules once it is ready and the response budget allows it.
     fn poll_list(
         &mut self,
         id: ConnectionId,
@@ -105,15 +107,15 @@ impl ConnectionSet {
 
     fn after_response(&mut self, index: u32, said: Result<(), EncodeError>) {
         self.mark_ready(index);
-        self.settle(index);
+        self.account_and_mark_dirty(index);
         if let Err(error) = said {
             tracing::error!(%error, "cannot encode a response of the guard");
             self.close(index);
         }
     }
 
-    /// Ends a connection whose other end has not proved who it is, or lacks a right. It still gets
-    /// the reason.
+    /// Closes a connection that failed authentication or authorization, after trying to send any
+    /// pending error.
     pub(super) fn refuse(&mut self, index: u32, error: &SecurityError) {
         let Some(open) = self.slots[index as usize].open.as_mut() else {
             return;

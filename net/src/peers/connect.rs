@@ -1,8 +1,7 @@
-//! Makes a link and connects it: takes the addresses of its host name, and tries one after the
-//! other.
+//! Opens links: resolves the peer's host name and tries each address in order.
 
 use super::link::{Forwards, Link, LinkState, new_socket};
-use super::{CONNECT, OP_SHIFT, PeerEvent, Peers, RECEIVE_BYTES};
+use super::{CONNECT, OP_SHIFT, Peers, RECEIVE_BYTES};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{Endpoint, Instant, Peer, RequestFailure};
 use quorate_ring::Ring;
@@ -13,7 +12,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 impl Peers {
-    /// Makes a link that is not connected yet: for raft, or else for forwarded requests.
+    /// Creates the state for a new connection to a peer, without connecting yet, and returns its
+    /// index.
+    ///
+    /// If `forwards` is set, the connection carries requests forwarded to the leader. Otherwise it
+    /// carries Raft requests.
     pub(super) fn open(
         &mut self,
         now: Instant,
@@ -44,14 +47,16 @@ impl Peers {
         let channel = match security.channel(&to.endpoint.host) {
             Ok(channel) => channel,
             Err(error) => {
-                self.reach.on_unreachable(now, &to, error.to_string());
+                self.reachability
+                    .on_unreachable(now, &to, error.to_string());
                 return None;
             }
         };
         if let (Some(own), Some(guard)) = (&mut self.own, &self.guard) {
             own.security_files = guard.reported_files();
         }
-        // The leader takes the end of an introduced link for the end of a process.
+        // Only Raft links identify the process, because the leader treats their closing as its
+        // exit.
         let mut outbound = match self.own.as_ref().filter(|_| forwards.is_none()) {
             Some(own) => Outbound::introducing(&self.client_id, own.clone()),
             None => Outbound::new(&self.client_id),
@@ -69,7 +74,7 @@ impl Peers {
             login_ends: None,
             requests: VecDeque::new(),
             forwards,
-            on_the_wire: VecDeque::new(),
+            in_flight: VecDeque::new(),
             directory_request: None,
             hints_request: None,
             directory_asked: None,
@@ -89,7 +94,7 @@ impl Peers {
         Some(index)
     }
 
-    /// Connects a new link, after the look-up of its name if it has one.
+    /// Connects a new link, requesting a DNS lookup first if needed.
     pub(super) fn resolve(&mut self, ring: &mut Ring, index: usize) {
         let link = self.links[index].as_ref().expect("it was just opened");
         let endpoint = link.peer.endpoint.clone();
@@ -98,22 +103,21 @@ impl Peers {
                 let addresses = vec![SocketAddr::new(ip, endpoint.port)];
                 self.connect(ring, index, addresses);
             }
-            Err(_) if self.look_ups.contains(&endpoint) => {}
             Err(_) => {
-                self.look_ups.push(endpoint.clone());
-                self.events.push(PeerEvent::Resolve { endpoint });
+                self.look_up(endpoint);
+                self.fall_back_if_slow(ring, index);
             }
         }
     }
 
-    /// A name look-up ended. Links that were opened meanwhile and wait for the same name take it.
+    /// Delivers the result of a DNS lookup to all links waiting for that endpoint.
     pub fn on_resolved(
         &mut self,
         ring: &mut Ring,
         endpoint: &Endpoint,
         result: io::Result<Vec<SocketAddr>>,
     ) {
-        self.look_ups.retain(|name| name != endpoint);
+        let result = self.names.on_result(endpoint, result);
         for index in 0..self.links.len() {
             let waits = |link: &Link| {
                 link.state == LinkState::Resolving
@@ -128,7 +132,7 @@ impl Peers {
                 Err(error) => {
                     if let Some(link) = &self.links[index] {
                         let why = format!("cannot resolve its host name: {error}");
-                        self.reach.on_unreachable(self.now, &link.peer, why);
+                        self.reachability.on_unreachable(self.now, &link.peer, why);
                     }
                     self.fail(index, RequestFailure::Disconnected);
                 }

@@ -1,6 +1,6 @@
-//! What a new link does for discovery: it recognises a client listener, and it asks the node behind
-//! a probe where the voters are. The core decides which addresses count. A node without a
-//! cluster id also keeps those of its peers.
+//! Discovery on new links: detects an address that leads to a client listener, and asks probed
+//! nodes for the voters' addresses. The Raft core decides which ones to use. A node without a
+//! cluster ID also records those of its peers.
 
 use super::Peers;
 use crate::raft_wire::{self, ENDPOINT_TYPE_CONTROLLER, Identity};
@@ -9,7 +9,8 @@ use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResp
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, QUORATE_PEER_FEATURE};
 use std::sync::Arc;
 
-/// A refusal names no cluster, and neither does a node that has not joined one.
+/// Returns whether the response comes from a different cluster. An empty cluster ID does not count
+/// as different: it occurs in error responses and on nodes that have not joined a cluster.
 pub(super) fn is_of_other_cluster(own: &Identity, response: &DescribeClusterResponse) -> bool {
     !response.cluster_id.is_empty() && own.is_other_cluster(&response.cluster_id)
 }
@@ -21,14 +22,14 @@ impl Peers {
         std::mem::take(&mut self.hints)
     }
 
-    /// The cluster id that a peer named last. Known only while this node has none.
+    /// Returns the cluster ID last reported by a peer. It is tracked only while this node has none.
     #[doc(hidden)]
     #[must_use]
     pub fn cluster_of(&self, peer: NodeId) -> Option<&str> {
         self.clusters.get(&peer).map(String::as_str)
     }
 
-    /// This node has taken the cluster id of its quorum.
+    /// Replaces this node's identity after it has adopted its quorum's cluster ID.
     #[doc(hidden)]
     pub fn set_identity(&mut self, identity: Arc<Identity>) {
         self.identity = identity;
@@ -48,16 +49,20 @@ impl Peers {
         }
     }
 
-    /// The peer has said what it serves. Whether the link is of use.
-    pub(super) fn greet(&mut self, now: Instant, index: usize) -> bool {
+    /// Handles the ApiVersions response on a new peer connection. Closes the connection and returns
+    /// `false` if it reached a client listener instead of a controller listener.
+    ///
+    /// If the connection was opened only to probe an address, this also asks the peer for the
+    /// voters' addresses.
+    pub(super) fn on_api_versions(&mut self, now: Instant, index: usize) -> bool {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let serves = |api| link.outbound.version_of(api).is_some();
         if serves(ApiKey::Produce) && !serves(ApiKey::Vote) {
-            self.reach.on_client_listener(now, &link.peer);
+            self.reachability.on_client_listener(now, &link.peer);
             self.fail(index, RequestFailure::Disconnected);
             return false;
         }
-        self.reach.on_controller_listener(link.peer.id);
+        self.reachability.on_controller_listener(link.peer.id);
         // Ahead of the probe, since the link ends with its response.
         if is_probe(link.peer.id) && link.outbound.peer_has_feature(QUORATE_PEER_FEATURE) {
             let correlation = link.next_correlation();
@@ -73,7 +78,8 @@ impl Peers {
         true
     }
 
-    /// Whether this is the response that says where the voters are.
+    /// Handles the response if it belongs to the request for voter addresses, and returns whether
+    /// it did.
     pub(super) fn is_hint(
         &mut self,
         index: usize,

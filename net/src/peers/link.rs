@@ -16,36 +16,41 @@ pub(super) struct Link {
     pub(super) state: LinkState,
     pub(super) socket: Option<Arc<OwnedFd>>,
     pub(super) addresses: Vec<SocketAddr>,
-    /// What became of the addresses tried so far. Only if all refuse nobody is there: any other
-    /// failure may be this host's.
+    /// The failure to report if none of the peer's addresses accepts the connection. It is
+    /// `Refused` only if every address tried has refused, since other errors may have a local
+    /// cause.
     pub(super) failure: Option<RequestFailure>,
-    /// When the peer was first waited for since it last said something.
+    /// When the current wait for data from the peer began.
     pub(super) waiting_since: Instant,
     pub(super) channel: Channel,
     pub(super) outbound: Outbound,
-    /// When its login ends, once it has one that does.
+    /// When to replace the link because its SASL session is about to expire.
     pub(super) login_ends: Option<Instant>,
-    /// To be sent.
+    /// The requests waiting to be encoded.
     pub(super) requests: VecDeque<(RequestId, Request)>,
-    /// Sent, with the correlation id and the time.
-    pub(super) on_the_wire: VecDeque<(i32, RequestId, Instant)>,
-    /// `Some`: the link carries only requests that are passed on to the leader.
+    /// The requests in flight, with their correlation IDs and send times.
+    pub(super) in_flight: VecDeque<(i32, RequestId, Instant)>,
+    /// The queue of forwarded requests, if this link forwards to the leader instead of carrying
+    /// Raft traffic.
     pub(super) forwards: Option<Forwards>,
     pub(super) directory_request: Option<i32>,
-    /// The question where the voters are, ahead of a probe.
+    /// The correlation ID of the pending request for voter addresses.
     pub(super) hints_request: Option<i32>,
     pub(super) directory_asked: Option<Instant>,
-    /// The peer has said where its clients find it, which may have changed since the last link.
+    /// Whether the peer has reported its client endpoints on this link. They may have changed since
+    /// the previous link.
     pub(super) has_told_endpoints: bool,
     pub(super) opened_at: Instant,
     pub(super) next_correlation: i32,
-    /// When the last records came, until a request acknowledges them.
+    /// When records last arrived from the leader, used to measure this follower's processing time.
+    /// It is cleared when the next request is sent.
     pub(super) records_at: Option<Instant>,
-    /// Whether it was told what the peer is.
+    /// Whether the result of the handshake has been processed.
     pub(super) is_met: bool,
-    /// Known only for a Quorate node.
+    /// The negotiated Fetch version, set only for Quorate peers.
     pub(super) fetch_version: Option<i16>,
-    /// Absent during a receive, unless a large frame arrives in place.
+    /// The reusable receive buffer, or `None` while a receive is using it. Large frames are
+    /// received into their own buffer instead.
     pub(super) spare: Option<Vec<u8>>,
     pub(super) busy: u8,
     pub(super) sending: bool,
@@ -54,12 +59,13 @@ pub(super) struct Link {
     pub(super) closing: bool,
 }
 
-/// The forwarded requests of a link, in their order.
+/// The queue of requests that one connection forwards to the leader, oldest first.
 #[derive(Default)]
 pub(super) struct Forwards {
-    /// The id of each, when it times out, and the request until it is sent.
+    /// The ID, deadline and body of each request. The body is taken when it is sent.
     pub(super) requests: VecDeque<(u64, Instant, Option<ApiRequest>)>,
-    /// The API of further requests. `None`: the leader may hold the last one for long.
+    /// The API whose requests may share this link, or `None` if the link is used for a single slow
+    /// request.
     pub(super) takes: Option<quorate_wire::ApiKey>,
 }
 
@@ -71,8 +77,11 @@ pub(super) enum LinkState {
 }
 
 impl Link {
-    /// Has the codec write a request, and returns whether it could. A Quorate node also gets this
-    /// node's stamp, and the time of its work.
+    /// Encodes and queues a Raft request, and returns whether it succeeded.
+    ///
+    /// `for_quorate` is `None` if the peer is an Apache Kafka node. Otherwise it holds two
+    /// extension fields: this node's log compatibility metadata, and the microseconds spent
+    /// processing the last fetched records.
     #[inline(never)]
     pub(super) fn encode(
         &mut self,
@@ -95,13 +104,14 @@ impl Link {
         })
     }
 
-    /// Notes when its login ends: a little early, so that the other side never has to end it.
+    /// Schedules the link's replacement at 80 % of its SASL session lifetime, before the peer would
+    /// close it.
     pub(super) fn note_login(&mut self, now: Instant) {
         let lifetime_ms = self.outbound.login_lifetime_ms();
         self.login_ends = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms * 4 / 5));
     }
 
-    /// Whether its login ends, so that another link is needed.
+    /// Returns whether the link must be replaced because its SASL session is about to expire.
     pub(super) fn has_ended(&self, now: Instant) -> bool {
         self.login_ends.is_some_and(|end| now >= end)
     }
@@ -113,7 +123,7 @@ impl Link {
     }
 }
 
-/// The request without what Kafka's nodes do not know; `None` if nothing is left of it.
+/// Strips Quorate extensions from a request. Returns `None` if Kafka has no equivalent request.
 fn for_kafka(mut request: Request) -> Option<Request> {
     match &mut request {
         Request::Fetch(fetch) => {

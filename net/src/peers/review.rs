@@ -3,11 +3,12 @@
 use super::Peers;
 use quorate_raft::{Instant, RequestFailure};
 
-/// Between two looks at the links.
+/// The interval for revalidating the certificates of peer links.
 const REVIEW_MS: u64 = 1_000;
 
 impl Peers {
-    /// Closes the links that rest on a removed CA or a revoked certificate. Their requests fail.
+    /// Periodically closes links whose peer certificate is revoked or no longer trusted, failing
+    /// their requests.
     #[doc(hidden)]
     #[inline]
     pub fn on_tick(&mut self, now: Instant) {
@@ -28,7 +29,7 @@ impl Peers {
             };
             if let Err(error) = security.review(&mut link.channel, &link.peer.endpoint.host) {
                 tracing::warn!(peer = link.peer.id, %error, "closing the connection to a peer");
-                (self.reach).on_unreachable(now, &link.peer, error.to_string());
+                (self.reachability).on_unreachable(now, &link.peer, error.to_string());
                 self.fail(index, RequestFailure::Disconnected);
             }
         }

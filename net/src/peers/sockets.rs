@@ -42,7 +42,7 @@ impl Peers {
     ) {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let Ok(bytes @ 1..) = result else {
-            self.reach.on_broken(now, link, result);
+            self.reachability.on_broken(now, link, result);
             self.fail(index, RequestFailure::Disconnected);
             return;
         };
@@ -51,7 +51,7 @@ impl Peers {
         if link.spare.is_some() {
             link.outbound.input().give_back(buf);
         } else if let Err(error) = link.channel.received(&buf, &mut link.outbound) {
-            self.reach
+            self.reachability
                 .on_unreachable(now, &link.peer, error.to_string());
             self.fail(index, RequestFailure::Disconnected);
             return;
@@ -59,7 +59,7 @@ impl Peers {
             buf.clear();
             link.spare = Some(buf);
         }
-        self.reach.on_reached(link.peer.id);
+        self.reachability.on_reached(link.peer.id);
         let mut last = self.last_response.take().unwrap_or_default();
         loop {
             let link = self.links[index].as_mut().expect("still there");

@@ -1,6 +1,7 @@
-//! Names that are late, change or have several addresses: which link gets which response.
+//! Tests for host names that resolve slowly, change, or have several addresses.
 
 mod forward;
+mod names;
 
 use super::*;
 use quorate_raft::{DirectoryId, EndQuorumEpochRequest, Epoch, VoterSet};
@@ -40,7 +41,7 @@ impl Bench {
         }
     }
 
-    /// Sends something to voter 2 at `host:port`, `ms` after the start.
+    /// Sends an EndQuorumEpoch request to voter 2 at `host:port`, at simulated time `ms`.
     fn send(&mut self, host: &str, port: u16, ms: u64) {
         let host = host.into();
         let to = Peer {
@@ -60,7 +61,7 @@ impl Bench {
         self.peers.flush(&mut self.ring, now);
     }
 
-    /// The names asked for since the last call.
+    /// Returns the host names whose lookup was requested since the last call.
     fn look_ups(&mut self) -> Vec<String> {
         let mut events = Vec::new();
         self.peers.take_events(&mut events);
@@ -78,7 +79,7 @@ impl Bench {
         self.peers.on_resolved(&mut self.ring, &endpoint, result);
     }
 
-    /// Turns once or twice; what ends is taken in at `ms`.
+    /// Polls the ring and handles its completions at simulated time `ms`.
     fn turn(&mut self, ms: u64) {
         let mut out = Vec::new();
         let timeout = Some(Duration::from_millis(20));
@@ -108,7 +109,7 @@ fn listen() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-/// A port that refuses, and that nobody else can get meanwhile.
+/// Reserves a port that refuses connections.
 fn bound() -> (OwnedFd, SocketAddr) {
     use rustix::net::{AddressFamily, SocketType, bind, getsockname, socket};
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
@@ -117,7 +118,8 @@ fn bound() -> (OwnedFd, SocketAddr) {
     (socket, address)
 }
 
-/// A listener that takes no connection any more, not even a request for one, and what fills it.
+/// Creates a listener whose backlog is full, so that new connections hang. Also returns the
+/// connections that fill it.
 fn deaf() -> (OwnedFd, SocketAddr, Vec<TcpStream>) {
     use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
@@ -164,7 +166,8 @@ fn a_late_look_up_does_not_reach_a_peer_that_is_elsewhere_by_now() {
     assert!(old.accept().is_err(), "nobody goes there");
 }
 
-/// Conformance 301.
+/// Conformance 301. Checks that a peer's next address is tried when one is unroutable or refuses
+/// the connection.
 #[test]
 fn an_address_without_a_route_or_a_listener_is_followed_by_the_next() {
     let (_nobody, refused) = bound();
@@ -177,7 +180,8 @@ fn an_address_without_a_route_or_a_listener_is_followed_by_the_next() {
     bench.connects_to(&listener, 0);
 }
 
-/// Followers take a refused connection for the death of their leader.
+/// Checks that a connection counts as refused only if all of the peer's addresses refuse it. This
+/// matters because followers take a refusal as a sign that their leader has died.
 #[test]
 fn a_peer_refuses_only_if_all_its_addresses_do() {
     let (_nobody, refused) = bound();

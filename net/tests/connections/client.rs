@@ -1,7 +1,7 @@
-//! The client library against scripted nodes on loopback: it must find the leader, follow it, send
-//! again what got lost, and tell clearly why it gave up.
+//! Tests the client library against scripted nodes on loopback. The client must discover the
+//! leader, follow leader changes, retry lost requests, and report clearly why it gave up.
 
-use crate::scripted::{
+use super::scripted::{
     Port, Reply, TOPIC_ID, cluster, fetched, impatient, listed, metadata, options, produced, quorum,
 };
 use bytes::Bytes;
@@ -270,8 +270,14 @@ fn election_without_end_is_told_as_such() {
     let port = node.number();
     let bootstrap = [node.address()];
     node.serve(ListenerKind::Client, move |_| metadata(&[port], -1));
+    // The last attempt may take only as long as the backoff, which this deadline lets grow to its
+    // maximum. Without retries, the node's thread would have to respond within 20 ms.
+    let options = ClientOptions {
+        deadline: Duration::from_secs(2),
+        ..options()
+    };
     let connecting = Client::builder(&bootstrap, ListenerKind::Client)
-        .options(impatient())
+        .options(options)
         .connect();
     let error = run(connecting)
         .expect("io_uring works")
@@ -284,7 +290,7 @@ fn election_without_end_is_told_as_such() {
 fn silent_server_costs_no_more_than_the_time_allowed() {
     let node = Port::open();
     let bootstrap = [node.address()];
-    // Nobody accepts; the kernel takes the connection, and no response comes.
+    // The node never calls accept. The kernel completes the handshake, but no response arrives.
     let options = ClientOptions {
         answer_timeout: Duration::from_millis(30),
         deadline: Duration::from_millis(20),

@@ -1,7 +1,7 @@
-//! One client on every loop that a program may have. It moves between threads, and a cancelled call
-//! leaves nothing behind: no wrong answer for the next call, no connection, no task.
+//! Tests the client on each supported async runtime. The client must be able to move between
+//! threads, and a cancelled call must not leave a stale response, a connection or a task behind.
 
-use crate::scripted::{Port, Reply, fetched, listed, metadata, options, produced};
+use super::scripted::{Port, Reply, fetched, listed, metadata, options, produced};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec, run};
 use quorate_raft::{ErrorCode, Offset};
@@ -12,7 +12,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::timeout;
 
-/// Does `work` on each kind of loop. That of the library is tokio-uring, where that is allowed.
+/// Runs `work` on a current-thread and a multi-thread tokio runtime, and on the library's own
+/// runtime, which is tokio-uring where io_uring is available.
 fn on_each_loop(work: impl AsyncFn()) {
     let plain = Builder::new_current_thread().enable_all().build();
     plain.expect("a loop").block_on(work());
@@ -21,7 +22,7 @@ fn on_each_loop(work: impl AsyncFn()) {
     run(work()).expect("a loop");
 }
 
-/// A node that leads and answers everything but what `is_lost` picks.
+/// Starts a scripted leader that responds to every request except those matching `is_lost`.
 pub fn serve(port: Port, is_lost: fn(&ApiRequest) -> bool) {
     let ports = [port.number()];
     port.serve(ListenerKind::Client, move |request| match request {
@@ -73,8 +74,8 @@ fn spawned_clients_work_on_all_threads_of_a_tokio_loop() {
     });
 }
 
-/// The node serves one connection at a time: it responds to the next call only if that of the
-/// cancelled one is closed.
+/// Checks that cancelling a call closes its connection. The mock node serves one connection at a
+/// time, so the next call could not succeed otherwise.
 #[test]
 fn call_after_a_cancelled_one_gets_its_own_answer_on_a_new_connection() {
     on_each_loop(async || {
@@ -103,7 +104,7 @@ fn call_that_is_cancelled_at_any_moment_does_not_disturb_the_next() {
         let batches = vec![Bytes::from(vec![7; 100_000]); 8];
         for moment in 0..40 {
             let limit = Duration::from_micros(100 * moment);
-            // Some are through before that.
+            // Some calls complete before the timeout.
             let _ = timeout(limit, client.produce_many(&batches, |_, _| ())).await;
             let offset = client.list_offsets(OffsetSpec::Latest).await;
             assert_eq!(offset.expect("an answer"), Offset(7), "after {limit:?}");
@@ -111,7 +112,7 @@ fn call_that_is_cancelled_at_any_moment_does_not_disturb_the_next() {
     });
 }
 
-/// Sockets of this machine that wait for `port` to take their connection.
+/// Returns the number of local sockets that are still connecting to `port` (state `SYN_SENT`).
 fn attempts_at(port: u16) -> usize {
     let table = fs::read_to_string("/proc/self/net/tcp").expect("the kernel's table");
     let remote = format!(":{port:04X}");

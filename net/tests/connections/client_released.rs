@@ -1,7 +1,7 @@
-//! A program that was written for release 0.2.0 uses every public item of the client library. It
-//! compiles and runs without a change.
+//! A compatibility test that uses every public item of the 0.2.0 client library. The code must keep
+//! compiling and passing unchanged.
 
-use crate::scripted::{Port, cluster, epoch_ended, fetched, listed, metadata, produced, quorum};
+use super::scripted::{Port, cluster, epoch_ended, fetched, listed, metadata, produced, quorum};
 use bytes::Bytes;
 use quorate_net::client::{
     Address, Client, ClientError, ClientOptions, FetchResult, OffsetSpec, ProduceAck, run,
@@ -17,7 +17,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Where a scripted node serves clients, and where it serves controllers.
+/// The addresses of a scripted node's client and controller listeners.
 pub struct Node {
     client: [(String, u16); 1],
     controller: [(String, u16); 1],
@@ -57,7 +57,7 @@ fn options() -> ClientOptions {
     }
 }
 
-/// Makes every call once, in a future that stays on its thread.
+/// Calls each request method of the client from a future that is not `Send`.
 pub async fn make_every_call(node: &Node) -> Result<(), ClientError> {
     let on_this_thread = Rc::new(());
     let options = options();
@@ -127,7 +127,8 @@ fn client_keeps_its_connection_from_one_loop_to_the_next() {
     );
 }
 
-/// Takes each error apart as a program may: all kinds, all fields.
+/// Destructures every variant and field of `ClientError`, so that a breaking change fails to
+/// compile.
 fn parts(error: &ClientError) -> (Option<&Address>, Option<ApiKey>) {
     match error {
         ClientError::NoBootstrap => (None, None),
@@ -165,7 +166,7 @@ fn parts(error: &ClientError) -> (Option<&Address>, Option<ApiKey>) {
         ClientError::NotOnController { api } => (None, Some(*api)),
         ClientError::GaveUp { after, last } => {
             let _: &Duration = after;
-            #[allow(clippy::borrowed_box)] // the type that callers have written down
+            #[allow(clippy::borrowed_box)] // callers depend on this exact type
             let last: &Box<ClientError> = last;
             parts(last)
         }

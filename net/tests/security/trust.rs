@@ -1,4 +1,4 @@
-//! Open connections on real sockets, after a change of what is trusted.
+//! Tests how truststore changes affect established connections, using real sockets.
 #![allow(clippy::disallowed_methods)] // tests wait for real sockets and a real expiry
 
 use super::*;
@@ -32,7 +32,8 @@ fn completions(ring: &mut Ring) -> Vec<Completion> {
     done
 }
 
-/// Two authorities. `both.pem` has both, and so has `trusted.pem` at first.
+/// An old and a new test CA, with two trust stores. Both stores start with both CAs. Tests remove
+/// the old CA from `trusted.pem` and leave `both.pem` unchanged.
 struct Authorities {
     old: Certificates,
     new: Certificates,
@@ -68,14 +69,15 @@ impl Authorities {
         client(&self.stores(keys, "both.pem")).unwrap()
     }
 
-    /// Takes the old authority out of `trusted.pem`.
+    /// Removes the old CA from `trusted.pem` and reloads the node's security files.
     fn remove_old(&self, guard: &Guard) {
         fs::write(self.new.path("trusted.pem"), &self.new.ca).unwrap();
         assert_eq!(guard.reload(), []);
     }
 }
 
-/// A listener on a thread. It responds only to ApiVersions, and only the test moves its clock.
+/// The shared state of a server thread that responds only to ApiVersions. The test controls its
+/// clock.
 #[derive(Default)]
 struct Listener {
     port: u16,
@@ -134,7 +136,8 @@ impl Running {
         BlockingClient::connect("127.0.0.1", self.0.port, "test", PATIENCE, security).unwrap()
     }
 
-    /// Moves the clock in small steps, far less than a connection may be idle.
+    /// Advances the clock until exactly `count` connections remain open. The clock stops well
+    /// before the idle timeout, so no connection is closed for being idle.
     fn sweep_until_open(&self, count: usize) {
         until("the connections to end", || {
             let later = |ms| (ms < 9_000).then_some(ms + 20);
@@ -161,7 +164,7 @@ fn a_removed_authority_ends_its_idle_and_busy_connections_and_no_others() {
         let node = Running::start(&guard, kind);
         let [mut idle, mut busy, mut kept] = [&all.old, &all.old, &all.new]
             .map(|issuer| node.connect(&all.client(&issuer.issue("ann", &[], NOW))));
-        // They are more than one sweep verifies.
+        // Open more connections than a single revalidation pass checks.
         let bob = all.client(&all.old.issue("bob", &[], NOW));
         let _crowd = Vec::from_iter((0..60).map(|_| node.connect(&bob)));
 
@@ -192,6 +195,25 @@ fn a_certificate_that_has_expired_since_the_handshake_keeps_its_connection() {
 
     until("the expiry", || now().as_secs() > end);
     all.remove_old(&guard);
+    assert!(is_served(&mut client));
+}
+
+#[test]
+fn renewing_an_authority_with_the_same_key_keeps_its_connections() {
+    let all = Authorities::new();
+    let guard = all.guard(&all.new, "node", "trusted.pem");
+    let node = Running::start(&guard, ListenerKind::Client);
+    let mut client = node.connect(&all.client(&all.new.issue("ann", &[], NOW)));
+
+    let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    let start = now() + Duration::from_secs(1);
+    let mut renewed = parameters("new", &[], NOW);
+    renewed.is_ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    renewed.not_before = date_time_ymd(1970, 1, 1) + start;
+    let renewed = renewed.self_signed(all.new.issuer.key()).unwrap();
+    until("the start of the renewed CA", || now() >= start);
+    fs::write(all.new.path("trusted.pem"), renewed.pem()).unwrap();
+    assert_eq!(guard.reload(), []);
     assert!(is_served(&mut client));
 }
 

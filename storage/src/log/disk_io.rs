@@ -1,7 +1,16 @@
-//! Carries the log writer's groups out on a ring: both writes, then one flush that covers them.
+//! Executes the log writer's write groups on a ring.
 //!
-//! Which operations do that is the [`FlushMethod`]. Whatever it is, a short or interrupted write
-//! before the flush is written again from memory, all of it, and a failed flush is final.
+//! Each group needs two writes, its data and its mark, and a flush that covers both.
+//! [`FlushMethod`] selects the operations. Large groups are pipelined:
+//!
+//! ```text
+//! group n      | write | fdatasync |
+//! group n + 1          | write |   | fdatasync |
+//! ```
+//!
+//! Only one group is written at a time, because consecutive groups can share a block. A flush
+//! counts only for writes that completed before it started, and groups complete in order. After a
+//! short or interrupted write, the whole group is rewritten from memory. A failed flush is fatal.
 
 use crate::disk::file_disk::FileDisk;
 use crate::log::events::GroupTimes;
@@ -12,36 +21,40 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::{fmt, io};
 
-/// How often a group may be written again before the disk counts as failed.
+/// The maximum number of retries after short or interrupted writes before the disk counts as
+/// failed.
 const REWRITES_MAX: u32 = 16;
 
-/// A group of this size has a flush of its own, so that the next one can be written meanwhile.
+/// The write size from which the flush is submitted as a separate step, so that the next write can
+/// run during that flush.
 const OVERLAPPED_BYTES: usize = 512 * 1024;
 
-/// By which operations a group becomes durable. None is best everywhere: what a drive makes of a
-/// flush and of a forced write differs by a factor of thirty either way, and so does what a busy
-/// processor does to each.
+/// The operations used to make a write group durable. The best choice depends on the drive and the
+/// CPU load: flushes and synchronous writes can differ thirtyfold in either direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FlushMethod {
-    /// Both writes side by side; when they are complete, fdatasync. Two submissions.
+    /// Writes the batches and their recovery metadata concurrently, then calls fdatasync. Takes two
+    /// submissions.
     #[default]
     Parallel,
-    /// Another name of [`Self::Parallel`].
+    /// An alias for [`Self::Parallel`].
     Linked,
-    /// Both writes side by side, each durable by itself (RWF_DSYNC): one submission, two flushes.
+    /// Writes the batches and their recovery metadata concurrently with `RWF_DSYNC`. Takes one
+    /// submission and two flushes.
     Dsync,
-    /// A thread that waits in pwrite, pwrite and fdatasync; the ring is only woken.
+    /// Writes the batches and their recovery metadata and calls fdatasync on a worker thread, which
+    /// then wakes the event loop.
     Thread,
 }
 
 impl FlushMethod {
-    /// All of them.
+    /// All flush methods, including aliases.
     pub const ALL: [Self; 4] = [Self::Parallel, Self::Linked, Self::Dsync, Self::Thread];
 
-    /// Those that differ from each other.
+    /// All flush methods, excluding aliases.
     pub const DISTINCT: [Self; 3] = [Self::Parallel, Self::Dsync, Self::Thread];
 
-    /// Its name in the configuration.
+    /// Returns the method's name in the configuration.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -52,13 +65,14 @@ impl FlushMethod {
         }
     }
 
-    /// The method of that name.
+    /// Parses a method from its configuration name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|method| method.name() == name)
     }
 
-    /// Whether disk operations are to run on threads, whatever the ring stands on.
+    /// Returns whether disk operations must run on worker threads, regardless of the ring's
+    /// backend.
     #[must_use]
     pub fn needs_disk_threads(self) -> bool {
         self == Self::Thread
@@ -75,30 +89,31 @@ impl fmt::Display for FlushMethod {
     }
 }
 
-/// User data of the three operations of a group; the loop routes completions by it.
+/// The `user_data` tags by which the event loop routes a write group's completions.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskOps {
-    /// Write of the records.
+    /// The `user_data` tag of the write that carries the batches.
     pub data: u64,
-    /// Write of the mark.
+    /// The `user_data` tag of the write that carries the recovery metadata.
     pub mark: u64,
-    /// The flush.
+    /// The tag of the flush.
     pub flush: u64,
 }
 
-/// Groups on their way to the disk: one that is written, and one that is flushed meanwhile.
+/// The I/O driver for write groups (batches that share one fsync). It can write one group while
+/// flushing the previous one.
 pub struct GroupExecutor {
     ops: DiskOps,
     method: FlushMethod,
-    /// The one that is written; with a method that flushes in the same submission, until it is
-    /// flushed.
+    /// The group of batches being written. A group whose flush was submitted together with its
+    /// writes stays in this field until the flush completes.
     group: Option<InFlight>,
-    /// The one before, which was written as a whole before its flush was submitted.
+    /// The fully written group whose flush is in flight.
     flushing: Option<InFlight>,
-    /// A group failed: nothing is written or flushed any more.
+    /// Whether a write or flush has failed, which stops all further I/O.
     has_failed: bool,
-    /// Stand in a group for its buffers while the kernel has those.
-    stand_ins: Vec<AlignedBuf>,
+    /// Empty placeholders for a group's buffers while the kernel owns them.
+    placeholders: Vec<AlignedBuf>,
     registers_files: bool,
 }
 
@@ -106,23 +121,27 @@ struct InFlight {
     io: GroupIo<FileDisk>,
     file: Arc<OwnedFd>,
     method: FlushMethod,
-    /// Operations that have not ended.
+    /// The number of operations still in flight.
     pending: u8,
-    /// Both writes were complete and the flush is on its way, or over.
+    /// Whether the flush has been submitted.
     flushing: bool,
     rewrite: bool,
     rewrites: u32,
-    /// An operation did not start, since one before it in the chain had not done all.
+    /// Whether a linked operation was cancelled because an earlier write in the sequence was short
+    /// or failed.
     cancelled: bool,
-    /// The flush was submitted in a chain with the writes, and
-    /// [`Counters::severed`](quorate_ring::Counters::severed) was this before.
+    /// The value of [`Counters::severed`](quorate_ring::Counters::severed) when the flush was
+    /// submitted as an operation linked to the writes.
+    ///
+    /// If the counter has changed since, the link may have been broken, and the flush may have run
+    /// before the writes.
     chained: Option<u64>,
     failed: Option<io::Error>,
     times: GroupTimes,
 }
 
 impl GroupExecutor {
-    /// An idle executor.
+    /// Creates an idle executor.
     #[must_use]
     pub fn new(ops: DiskOps, method: FlushMethod) -> Self {
         Self {
@@ -131,20 +150,22 @@ impl GroupExecutor {
             group: None,
             flushing: None,
             has_failed: false,
-            stand_ins: vec![AlignedBuf::zeroed(0), AlignedBuf::zeroed(0)],
+            placeholders: vec![AlignedBuf::zeroed(0), AlignedBuf::zeroed(0)],
             registers_files: true,
         }
     }
 
-    /// Starts a group, at `now`.
+    /// Submits the writes for a group of batches, and records `now` as their start time.
     ///
     /// # Panics
-    /// If one is being written: two that share the tail block must never be in flight together.
+    /// Panics if another group is still being written. Consecutive groups can share a disk block,
+    /// so their writes must not overlap.
     pub fn start(&mut self, ring: &mut Ring, now: Instant, io: GroupIo<FileDisk>) {
         assert!(self.group.is_none(), "one group is written at a time");
         let file = Arc::clone(io.file.fd());
         self.register(ring, &file);
-        // Groups must end in their order, so one behind such a flush has its own too.
+        // Groups must complete in order, so a group that overlaps a flush is also flushed
+        // separately.
         let overlaps = io.data.len() >= OVERLAPPED_BYTES || self.flushing.is_some();
         let group = self.group.insert(InFlight {
             method: if overlaps {
@@ -167,10 +188,10 @@ impl GroupExecutor {
                 flushed: now,
             },
         });
-        group.submit(ring, self.ops, &mut self.stand_ins);
+        group.submit(ring, self.ops, &mut self.placeholders);
     }
 
-    /// Costs nothing unless the segment is a new one.
+    /// Registers the segment file with the ring. This is free if it is already registered.
     fn register(&mut self, ring: &mut Ring, file: &Arc<OwnedFd>) {
         if self.registers_files
             && let Err(error) = ring.register_file(file)
@@ -180,14 +201,14 @@ impl GroupExecutor {
         }
     }
 
-    /// Whether all that was started is written, and its flush submitted.
+    /// Returns whether every started group is fully written and has its flush submitted.
     #[must_use]
     pub fn is_written(&self) -> bool {
         self.group.is_none() && !self.has_failed
     }
 
-    /// Takes a completion of one of its operations; the group, its result and when it was where,
-    /// once it is over.
+    /// Handles a ring completion. Returns the group, its result and its timings once it has
+    /// finished.
     pub fn on_completion(
         &mut self,
         ring: &mut Ring,
@@ -203,7 +224,7 @@ impl GroupExecutor {
         let group = place.as_mut().expect("a completion belongs to a group");
         match kind {
             CompletionKind::Wrote { buf, result } => {
-                group.on_write(user == self.ops.data, buf, result, &mut self.stand_ins);
+                group.on_write(user == self.ops.data, buf, result, &mut self.placeholders);
                 group.times.written = now;
             }
             CompletionKind::Flushed(result) => group.on_flush(result),
@@ -215,7 +236,7 @@ impl GroupExecutor {
         }
         match group.next_step(ring.counters().severed) {
             Step::Write => {
-                group.submit(ring, self.ops, &mut self.stand_ins);
+                group.submit(ring, self.ops, &mut self.placeholders);
                 return None;
             }
             Step::Flush => {
@@ -234,8 +255,8 @@ impl GroupExecutor {
         Some((group.io, result, group.times))
     }
 
-    /// Flushes the group that is written, unless the one before it is being flushed: a flush counts
-    /// for what was written before it was submitted.
+    /// Submits the flush for a fully written group, unless another flush is in flight. The earlier
+    /// flush does not cover writes made after its submission.
     fn flush_next(&mut self, ring: &mut Ring) {
         if self.flushing.is_none()
             && let Some(group) = &mut self.group
@@ -247,24 +268,24 @@ impl GroupExecutor {
     }
 }
 
-/// What a group needs, none of whose operations are under way.
+/// The next action for a write group once its pending operations have completed.
 enum Step {
-    /// To be written, again.
+    /// Write the batches and their recovery metadata again.
     Write,
-    /// To be flushed; all of it is written.
+    /// Flush the completed writes.
     Flush,
     Over,
 }
 
 impl InFlight {
-    fn submit(&mut self, ring: &mut Ring, ops: DiskOps, stand_ins: &mut Vec<AlignedBuf>) {
+    fn submit(&mut self, ring: &mut Ring, ops: DiskOps, placeholders: &mut Vec<AlignedBuf>) {
         let method = self.method;
         self.pending = 2;
         self.rewrite = false;
         self.cancelled = false;
         let mut lend = |buf: &mut AlignedBuf| {
-            let stand_in = stand_ins.pop().expect("one for each buffer");
-            std::mem::replace(buf, stand_in)
+            let placeholder = placeholders.pop().expect("one for each buffer");
+            std::mem::replace(buf, placeholder)
         };
         let writes = [
             (self.io.data_position, lend(&mut self.io.data), ops.data),
@@ -290,7 +311,7 @@ impl InFlight {
         ring.fdatasync(&self.file, ops.flush);
     }
 
-    /// All that was submitted has ended.
+    /// Chooses the next action after all submitted operations have completed.
     fn next_step(&mut self, severed: u64) -> Step {
         if self.failed.is_some() {
             return Step::Over;
@@ -300,7 +321,7 @@ impl InFlight {
             return Step::Write;
         }
         if self.cancelled {
-            // Without a write that fell short nothing may have been cancelled.
+            // A cancellation is expected only after a short write.
             self.failed = Some(io::Error::from_raw_os_error(libc::ECANCELED));
             return Step::Over;
         }
@@ -317,7 +338,7 @@ impl InFlight {
         is_data: bool,
         buf: AlignedBuf,
         result: io::Result<usize>,
-        stand_ins: &mut Vec<AlignedBuf>,
+        placeholders: &mut Vec<AlignedBuf>,
     ) {
         let expected = buf.len();
         let place = if is_data {
@@ -325,7 +346,7 @@ impl InFlight {
         } else {
             &mut self.io.mark
         };
-        stand_ins.push(std::mem::replace(place, buf));
+        placeholders.push(std::mem::replace(place, buf));
         match result {
             Ok(written) if written == expected => {}
             Ok(_) => self.try_again(io::Error::from(io::ErrorKind::WriteZero)),

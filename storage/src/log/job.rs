@@ -1,6 +1,7 @@
-//! The log writer's slow work: everything on disk that is not a group. A job owns all it needs and
-//! runs on a background thread; its result goes back to `LogWriter::on_job_done`. It blocks, and it
-//! is never carried out on a loop that responds to peers.
+//! The log writer's background jobs: all disk work other than write groups.
+//!
+//! Jobs block, so they never run on an event loop that serves peers. Each job owns its inputs, runs
+//! on a worker thread, and returns its result to `LogWriter::on_job_done`.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, OpenMode};
@@ -23,7 +24,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A piece of blocking work.
+/// A blocking disk operation that the log writer delegates to a worker thread.
 #[derive(Debug)]
 pub struct Job<D: Disk> {
     pub(crate) disk: D,
@@ -33,28 +34,29 @@ pub struct Job<D: Disk> {
 
 #[derive(Debug)]
 pub(crate) enum Kind<D: Disk> {
-    /// Give the spare the name of the segment that begins at this offset. Groups are written to it
-    /// already; they count when this is done.
+    /// Gives the preallocated segment the file name for this base offset. Writes to the file may
+    /// already be in flight, but they are reported durable only after the rename.
     Roll(Offset),
-    /// Cut the log.
+    /// Truncates the end of the log.
     Truncate(Truncate<D>),
-    /// Say where a new epoch begins, before its first batch is written.
+    /// Records where a new epoch starts, before its first batch is written.
     WriteEpochCheckpoint(Vec<EpochStart>),
-    /// Say that the log names the voters, before its first batch that does is written.
+    /// Records in `quorate-log` that the log stores its voter set, before the first voters batch is
+    /// written.
     NameVoters(LogIdentity),
-    /// Zero so many bytes more of the next segment.
+    /// Zero-fills the given number of additional bytes of the next segment.
     PrepareSpare(SpareInProgress<D::File>, u64),
-    /// Seal a segment that a roll has ended, and write its indexes.
+    /// Seals the previous segment after a roll and writes its indexes.
     FinishSegment(Unfinished<D::File>),
-    /// Note how far the log is.
+    /// Updates the file that records the log end.
     NoteEnd(KnownEnd),
-    /// Note what the next start need not read.
-    Prove(RecoveryPointPlan),
-    /// Remove segments that a snapshot has made needless.
+    /// Writes a recovery checkpoint, so that the next startup need not scan older segments.
+    WriteRecoveryPoint(RecoveryPointPlan),
+    /// Removes segments that a snapshot covers.
     Trim(Trim),
-    /// Replace the log by a snapshot.
+    /// Replaces the log with a snapshot.
     Replace(Replace<D>),
-    /// Seal and write the clean-shutdown marker.
+    /// Seals the log and writes the clean-shutdown marker.
     Close(Close<D>),
 }
 
@@ -63,13 +65,13 @@ pub(crate) struct Truncate<D: Disk> {
     /// All segments, ascending; the last is the active one.
     pub segments: Vec<Offset>,
     pub active: Arc<D::File>,
-    /// Byte of the active segment where its last batch ends.
+    /// The byte position where the active segment's last batch ends.
     pub active_position: u64,
     pub flushed_end: Offset,
     pub end_offset: Offset,
     pub generation: Generation,
     pub index_interval_bytes: u64,
-    /// `None` if nothing on disk lies behind the end.
+    /// The next active segment, or `None` if nothing on disk needs to be truncated.
     pub spare: Option<Spare<D::File>>,
 }
 
@@ -77,20 +79,20 @@ pub(crate) struct Truncate<D: Disk> {
 pub(crate) struct Close<D: Disk> {
     pub segments: Vec<Offset>,
     pub at: SealAt<D::File>,
-    /// Segments before the active one.
+    /// Earlier segments that still need sealing and indexing.
     pub unfinished: Vec<Unfinished<D::File>>,
-    /// Of the active one.
+    /// The indexes of the active segment.
     pub indexes: IndexFiles,
     pub end_offset: Offset,
     pub epoch: Epoch,
     pub epochs: Vec<EpochStart>,
-    /// The checkpoint on disk says something else.
+    /// Whether the epoch checkpoint on disk differs from `epochs`.
     pub is_checkpoint_stale: bool,
-    /// Taken at `end_offset`; `None` if the next start has to find the states itself.
+    /// The derived state at `end_offset`, or `None` if the next startup must rebuild it.
     pub producers: Option<StateAt>,
-    /// The newest batches that name the voters, for the next start.
+    /// The latest batches that contain a voter set, saved for the next startup.
     pub voters: Vec<u8>,
-    /// To be made ready, so that the next start need not make one.
+    /// A partly preallocated segment to complete, so that the next startup can reuse it.
     pub spare: Option<SpareInProgress<D::File>>,
 }
 
@@ -101,7 +103,7 @@ pub struct JobDone<D: Disk> {
 }
 
 impl<D: Disk> JobDone<D> {
-    /// Whether it went well: what it changed is durable.
+    /// Returns whether the job finished without a fatal error.
     #[must_use]
     pub fn is_ok(&self) -> bool {
         self.result.is_ok()
@@ -116,7 +118,8 @@ pub(crate) enum Done<D: Disk> {
         generation: Generation,
         /// The new active segment, if the old one was sealed.
         active: Option<Spare<D::File>>,
-        /// The segment that was cut, unless nothing of it is left: its indexes are old.
+        /// The truncated segment, whose indexes need rewriting. `None` if no partial segment
+        /// remains.
         unfinished: Option<Unfinished<D::File>>,
     },
     EpochCheckpointWritten(Vec<EpochStart>),
@@ -125,7 +128,7 @@ pub(crate) enum Done<D: Disk> {
     SpareReady(Spare<D::File>),
     SegmentFinished,
     EndNoted,
-    Proved,
+    RecoveryPointWritten,
     Trimmed(OffsetAndEpoch),
     Replaced {
         at: OffsetAndEpoch,
@@ -133,22 +136,23 @@ pub(crate) enum Done<D: Disk> {
         active: Spare<D::File>,
     },
     Closed,
-    /// There is no room for it. Nothing depends on it yet, so it can be done again.
+    /// The job ran out of disk space. Nothing depends on it yet, so it can be retried.
     NoRoom(StorageError, Undone<D>),
 }
 
-/// A job that found no room.
+/// The state needed to retry a job that ran out of disk space.
 #[derive(Debug)]
 pub(crate) enum Undone<D: Disk> {
     Trim(OffsetAndEpoch),
-    /// Neither a checkpoint nor a note on voters.
+    /// A write of the epoch checkpoint, or of the `quorate-log` flag that declares that the log
+    /// stores its voter set.
     EpochCheckpoint,
     Spare(SpareInProgress<D::File>),
     Segment(Unfinished<D::File>),
 }
 
 impl<D: Disk> Job<D> {
-    /// Whether the job only prepares for later: it may wait while others are to be done.
+    /// Returns whether this is a maintenance job, which may be deferred in favour of other jobs.
     #[must_use]
     pub fn is_prepare(&self) -> bool {
         matches!(
@@ -156,13 +160,13 @@ impl<D: Disk> Job<D> {
             Kind::PrepareSpare(..)
                 | Kind::FinishSegment(_)
                 | Kind::NoteEnd(_)
-                | Kind::Prove(_)
+                | Kind::WriteRecoveryPoint(_)
                 | Kind::Trim(_)
         )
     }
 
-    /// Whether a job that prepares should not leave pauses for others: it is late, or so short that
-    /// nobody notices it.
+    /// Returns whether a maintenance job should run unthrottled, because it is overdue or very
+    /// short.
     #[must_use]
     pub fn is_urgent(&self) -> bool {
         matches!(
@@ -171,7 +175,7 @@ impl<D: Disk> Job<D> {
         )
     }
 
-    /// The bytes of zeros that it writes.
+    /// Returns the number of bytes that the job zero-fills.
     #[doc(hidden)]
     #[must_use]
     pub fn zero_bytes(&self) -> u64 {
@@ -183,7 +187,7 @@ impl<D: Disk> Job<D> {
         }
     }
 
-    /// What the job is, for the log.
+    /// Returns the job's name for log messages.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self.kind {
@@ -194,14 +198,14 @@ impl<D: Disk> Job<D> {
             Kind::PrepareSpare(..) => "prepare segment",
             Kind::FinishSegment(_) => "finish segment",
             Kind::NoteEnd(_) => "note end",
-            Kind::Prove(_) => "write proof",
+            Kind::WriteRecoveryPoint(_) => "write proof",
             Kind::Trim(_) => "trim",
             Kind::Replace(_) => "replace by a snapshot",
             Kind::Close(_) => "close",
         }
     }
 
-    /// Carries the job out. Blocks.
+    /// Runs the job, blocking the calling thread.
     #[must_use]
     pub fn run(self) -> JobDone<D> {
         let (disk, dir) = (&self.disk, &self.dir);
@@ -227,7 +231,9 @@ impl<D: Disk> Job<D> {
                 or_undone(finished, Undone::Segment(segment))
             }
             Kind::NoteEnd(known) => known.raise(disk, dir).map(|()| Done::EndNoted),
-            Kind::Prove(plan) => plan.run(disk, dir).map(|()| Done::Proved),
+            Kind::WriteRecoveryPoint(plan) => {
+                plan.run(disk, dir).map(|()| Done::RecoveryPointWritten)
+            }
             Kind::Trim(trim) => {
                 let trimmed = trim.run(disk, dir).map(|()| Done::Trimmed(trim.start));
                 or_undone(trimmed, Undone::Trim(trim.start))
@@ -246,14 +252,17 @@ impl<D: Disk> Job<D> {
     }
 }
 
-/// Gives the spare its name, then notes it: the segment before may still have its marks, and would
-/// pass for the last one if the new one were lost.
+/// Renames the preallocated segment into the log, and records it as the active segment in
+/// `quorate-end.tmp`.
+///
+/// Without that record, recovery could not detect the loss of the new file, because the previous
+/// segment may still look active.
 fn roll<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<(), StorageError> {
     activate(disk, dir, base)?;
     KnownEnd::writing(base, base).raise(disk, dir)
 }
 
-/// A job that failed for want of room is no failure of the disk.
+/// Converts an out-of-space error into a retriable result.
 fn or_undone<D: Disk>(
     result: Result<Done<D>, StorageError>,
     undone: Undone<D>,
@@ -264,7 +273,7 @@ fn or_undone<D: Disk>(
     }
 }
 
-/// Nothing, if there was no room for it.
+/// Converts an out-of-space error into `None`.
 fn if_room<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
     match result {
         Err(error) if error.is_no_room() => Ok(None),
@@ -272,8 +281,8 @@ fn if_room<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError
     }
 }
 
-/// Does only what needs no new room, so that a cut succeeds on a full disk. What it leaves, indexes
-/// and the epoch checkpoint, can wait for room.
+/// Truncation allocates no disk space, so it succeeds on a full disk. The indexes and the epoch
+/// checkpoint are rewritten later.
 impl<D: Disk> Truncate<D> {
     fn run(self, disk: &D, dir: &Path) -> Result<Done<D>, StorageError> {
         let unfinished = match self.spare {
@@ -308,7 +317,7 @@ impl<D: Disk> Truncate<D> {
         Ok(unfinished)
     }
 
-    /// Where in `segment` the new end is, and the indexes of what stays.
+    /// Scans `segment` for the truncation position and builds indexes for the batches before it.
     fn find_end(
         &self,
         disk: &D,
@@ -369,8 +378,8 @@ impl<D: Disk> Truncate<D> {
 }
 
 impl<D: Disk> Close<D> {
-    /// Sealing gives room back; for what comes then there may be too little all the same. The next
-    /// start finds no marker, reads the log, and makes it.
+    /// Seals the log and writes the clean-shutdown marker. If the disk has no space for the marker,
+    /// it is skipped and the next startup scans the log.
     fn run(mut self, disk: &D, dir: &Path) -> Result<Done<D>, StorageError> {
         KnownEnd::sealing(self.end_offset).write(disk, dir)?;
         for segment in &self.unfinished {
@@ -380,15 +389,15 @@ impl<D: Disk> Close<D> {
         if if_room(self.write_files(disk, dir))?.is_none() {
             return Ok(Done::Closed);
         }
-        // Last, since it may take long: without one the next start takes longer, that is all.
+        // This may be slow and only speeds up the next startup, so it comes last.
         if let Some(spare) = self.spare.take() {
             let _ = spare.finish(disk, dir);
         }
         Ok(Done::Closed)
     }
 
-    /// All that the marker vouches for is durable before it. Without indexes it vouches for the end
-    /// of the log alone.
+    /// Makes the indexes and state files durable, then writes the clean-shutdown marker. If the
+    /// indexes do not fit on disk, the marker records only the log end.
     fn write_files(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
         let before = self.unfinished.iter().map(|segment| &segment.indexes);
         let mut indexes = before.chain([&self.indexes]);

@@ -1,19 +1,39 @@
-//! Collects many appends in one group, for one write and one fsync. The batches have their offsets
-//! from `engine/raft/src/roles/leader.rs`. `disk_io.rs` writes the group.
+//! Group commit: many appends share one write and one fsync.
 //!
-//! Sans-IO: [`LogWriter::poll`] hands out what is to be done next, and the completion comes back in
-//! [`LogWriter::on_group_done`] or [`LogWriter::on_job_done`]. While a group is in flight the next
-//! one fills: group commit without a timer. Never reads a clock, never blocks, never tries a flush
-//! again.
+//! An fsync costs far more than copying a batch. So while one *write group* is in flight, arriving
+//! batches are collected in the next one, which starts when the disk is free. There is no timer: an
+//! idle log writes a single batch at once, and groups grow with the load, up to `group_bytes_max`.
+//!
+//! ```text
+//! append -> queue -> filling group -> write data + mark -> fsync -> LogEvent::Flushed
+//! ```
+//!
+//! Batches arrive with offsets and epochs already assigned by the Raft leader. The writer is a
+//! sans-I/O state machine that never blocks or reads a clock. [`LogWriter::poll`] returns the next
+//! write group or background job, the driver (`disk_io.rs`) executes it, and the result returns
+//! through [`LogWriter::on_group_done`] or [`LogWriter::on_job_done`].
+//!
+//! # Invariants
+//!
+//! - Appends, truncations and replacements take effect in queue order, and groups are reported
+//!   durable in offset order.
+//! - At most two groups are in flight. The second starts only when the first is fully written,
+//!   since they may share a block, and only if a full group is queued.
+//! - Each group has one epoch, lies in one segment, and carries a mark that lets recovery
+//!   distinguish a torn write from corruption.
+//! - An epoch is in the epoch checkpoint before its first batch is written.
+//! - A group in a new segment is reported only after the segment's file name is durable.
+//! - A failed flush is fatal and never retried, because the state of the data is then unknown.
+//!   Running out of space while preparing files is retriable.
 
 mod epochs;
 mod grouping;
 mod jobs;
+mod maintenance;
 mod preparation;
 mod queue;
 mod schedule;
-mod shortened;
-mod upkeep;
+mod trimming;
 
 use crate::disk::Disk;
 use crate::error::{Operation, StorageError};
@@ -29,74 +49,74 @@ use crate::log::write_group::GroupIo;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use epochs::Epochs;
 use grouping::{Active, Filling, GroupBuffers};
+use maintenance::{Maintenance, MaintenanceJob};
 pub use preparation::Zeros;
 use queue::{Entry, Queue, Waiting};
 use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
 use std::{io, mem};
-use upkeep::{Chore, Upkeep};
 
 /// The next I/O to start.
 #[derive(Debug)]
 pub enum Io<D: Disk> {
-    /// To be written and flushed through the ring.
+    /// A group of batches to write and flush together with asynchronous I/O.
     Group(GroupIo<D>),
-    /// To be run on a background thread.
+    /// A blocking job to run on a worker thread.
     Job(Job<D>),
 }
 
 #[derive(Debug)]
 enum SpareState<D: Disk> {
     Preparing(SpareInProgress<D::File>),
-    /// A step is being carried out.
+    /// A preallocation job currently owns the segment.
     InFlight,
     Ready(Spare<D::File>),
 }
 
-/// A group that was handed out.
+/// A write group that has been handed to the I/O driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Sent {
     sequence: u64,
-    /// Of its batches.
+    /// The total size of the group's batches.
     bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum InFlight {
     Nothing,
-    /// Nothing of it is written any more if it is being flushed.
+    /// One write group. Once `is_flushing` is set, all of its writes have completed.
     Group {
         group: Sent,
         is_flushing: bool,
     },
-    /// One that is being flushed, and the next.
+    /// A write group that is being flushed, and the group after it.
     TwoGroups(Sent, Sent),
-    /// The epoch checkpoint: nothing that preparation could meet.
+    /// A write of the epoch checkpoint or `quorate-log`. Maintenance jobs may run concurrently.
     Checkpoint,
-    /// A job that takes the spare or changes the directory.
+    /// An exclusive job, which consumes the preallocated segment or changes the directory.
     Job,
 }
 
-/// No room was found for something.
+/// An unresolved out-of-space error.
 #[derive(Debug)]
 struct NoRoom {
     why: StorageError,
-    /// It is being tried again.
+    /// Whether a retry has been requested or is running.
     is_trying: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Open,
-    /// Closes when everything is flushed.
+    /// The log will close once all queued batches are flushed.
     Closing,
     Closed,
     /// The disk failed; nothing more is done.
     Failed,
 }
 
-/// What recovery hands to the writer.
+/// The writer's initial state, produced by recovery.
 pub(crate) struct WriterStart<D: Disk> {
     pub disk: D,
     pub config: LogConfig,
@@ -109,11 +129,11 @@ pub(crate) struct WriterStart<D: Disk> {
     pub start: OffsetAndEpoch,
     pub end_epoch: Epoch,
     pub voter_sets: VoterSets,
-    /// Whether the identity on disk says that the log names the voters.
+    /// Whether `quorate-log` declares that the log stores its voter set.
     pub names_voters: bool,
 }
 
-/// The writing end of the log.
+/// A sans-I/O state machine that appends to the log with group commit.
 #[derive(Debug)]
 pub struct LogWriter<D: Disk> {
     disk: D,
@@ -124,24 +144,26 @@ pub struct LogWriter<D: Disk> {
     segments: Vec<Offset>,
     active: Active<D>,
     spare: SpareState<D>,
-    /// The segment before the active one, until it is finished.
+    /// The previous segment, while it waits to be sealed and indexed.
     unfinished: Option<Unfinished<D::File>>,
 
-    /// The active segment follows a full one, and its name is not durable yet: what is flushed in
-    /// it does not count before.
-    is_naming: bool,
-    /// Such a group.
+    /// Whether the active segment's rename is still in flight. Flushed data is not reported as
+    /// durable until the rename completes.
+    is_renaming: bool,
+    /// A group of batches that is flushed, but cannot be reported durable until its segment file
+    /// has been renamed.
     unnamed: Option<GroupIo<D>>,
     epochs: Epochs,
-    /// Of all that is appended.
+    /// The latest voter sets, including those in unflushed batches.
     voter_sets: VoterSets,
-    /// The identity on disk says that the log names the voters. It must before a batch does.
+    /// Whether `quorate-log` declares that the log stores its voter set. This must be true before a
+    /// voters batch is written.
     names_voters: bool,
     queue: Queue,
     in_flight: InFlight,
     no_room: Option<NoRoom>,
     flushed: OffsetAndEpoch,
-    /// Where the last group that was formed ends.
+    /// The end offset and epoch of the last batch that was handed to the I/O driver.
     grouped: OffsetAndEpoch,
     appended: OffsetAndEpoch,
     generation: Generation,
@@ -149,10 +171,10 @@ pub struct LogWriter<D: Disk> {
     filling: Filling,
     zeros: Zeros,
     buffers: GroupBuffers,
-    /// To be stored when the log is closed.
+    /// The derived state to persist when the log closes.
     producers: Option<StateAt>,
     stats: WriterStats,
-    upkeep: Upkeep,
+    maintenance: Maintenance,
 }
 
 impl<D: Disk> LogWriter<D> {
@@ -171,7 +193,7 @@ impl<D: Disk> LogWriter<D> {
             spare: SpareState::Preparing(SpareInProgress::new(layout, start.identity)),
             unfinished: None,
 
-            is_naming: false,
+            is_renaming: false,
             unnamed: None,
             epochs: Epochs::stored(start.epochs),
             voter_sets: start.voter_sets,
@@ -189,12 +211,12 @@ impl<D: Disk> LogWriter<D> {
             buffers,
             producers: None,
             stats: WriterStats::default(),
-            upkeep: Upkeep::new(end.offset),
+            maintenance: Maintenance::new(end.offset),
         }
     }
 
-    /// Carries out a command. Ignores all commands after [`LogCommand::Close`]: records that come
-    /// later are never flushed, so nobody acknowledges them.
+    /// Applies a command. Commands after [`LogCommand::Close`] are ignored, which is safe because
+    /// unflushed records are never acknowledged.
     pub fn on_command(&mut self, command: LogCommand) {
         match command {
             LogCommand::Append(batch) => self.append(batch),
@@ -208,7 +230,7 @@ impl<D: Disk> LogWriter<D> {
                 generation,
                 names_voters,
             } => self.replace(at, generation, names_voters),
-            LogCommand::Prove(producers) => self.upkeep.recovery_point = Some(producers),
+            LogCommand::Prove(producers) => self.maintenance.recovery_point = Some(producers),
             LogCommand::Close(producers) => self.close(producers),
         }
     }
@@ -217,11 +239,11 @@ impl<D: Disk> LogWriter<D> {
         matches!(self.state, State::Closing | State::Closed)
     }
 
-    /// Adds a batch behind all that was appended. Durable only after a `Flushed` passes it.
+    /// Queues a batch at the end of the log. It is durable once a `Flushed` event covers it.
     ///
     /// # Panics
-    /// If the batch does not begin at the appended end, its epoch is below the last one, it is
-    /// larger than `BATCH_BYTES_LIMIT`, or its bytes say otherwise.
+    /// Panics if the batch does not start at the appended end, has an older epoch than the previous
+    /// batch, exceeds `BATCH_BYTES_LIMIT`, or disagrees with its encoded header.
     pub fn append(&mut self, batch: StampedBatch) {
         if self.is_closed() {
             return;
@@ -261,11 +283,11 @@ impl<D: Disk> LogWriter<D> {
         }));
     }
 
-    /// Cuts the log to `end_offset`, behind the group in flight; waiting batches from there on are
-    /// dropped. Later appends begin there.
+    /// Queues a truncation to `end_offset`, which runs after in-flight writes. Queued batches past
+    /// that offset are dropped, and later appends start there.
     ///
     /// # Panics
-    /// If the end lies behind the appended end.
+    /// Panics if `end_offset` is past the appended end.
     pub fn truncate(&mut self, end_offset: Offset, generation: Generation) {
         if self.is_closed() {
             return;
@@ -285,16 +307,17 @@ impl<D: Disk> LogWriter<D> {
         self.appended = OffsetAndEpoch::new(end_offset, self.epoch_before(end_offset));
     }
 
-    /// Lets the log begin at `start`, a segment's base or the end of the log. A snapshot that is on
-    /// the disk holds what is before it. Afterwards `Trimmed`, with the start that was possible.
+    /// Requests removal of the records before `start`, which a durable snapshot must cover. `start`
+    /// is a segment's base offset or the log end. A `Trimmed` event reports the resulting log
+    /// start.
     pub fn trim(&mut self, start: OffsetAndEpoch) {
         if !self.is_closed() {
-            self.upkeep.start = Some(start);
+            self.maintenance.start = Some(start);
         }
     }
 
-    /// Replaces the log, waiting batches included, by the snapshot that ends at `at`. Later appends
-    /// begin there. `names_voters`: the snapshot does.
+    /// Replaces the log and all queued batches with the snapshot that ends at `at`. Later appends
+    /// start there. `names_voters` is whether the snapshot contains a voter set.
     pub fn replace(&mut self, at: OffsetAndEpoch, generation: Generation, names_voters: bool) {
         if self.is_closed() {
             return;
@@ -302,7 +325,7 @@ impl<D: Disk> LogWriter<D> {
         self.queue.clear();
         self.refill_if_cut();
         self.voter_sets = VoterSets::default();
-        self.upkeep.start = None;
+        self.maintenance.start = None;
         self.queue.push(Entry::Replace {
             at,
             generation,
@@ -311,19 +334,20 @@ impl<D: Disk> LogWriter<D> {
         self.appended = at;
     }
 
-    /// Epoch of the last batch below `end`, waiting ones included.
+    /// Returns the epoch of the last batch before `end`, including queued batches.
     fn epoch_before(&self, end: Offset) -> Epoch {
         let epoch = self.queue.last_epoch().or_else(|| self.epochs.before(end));
         epoch.unwrap_or(self.start.epoch)
     }
 
-    /// Flushes all that is appended, seals, and writes the clean-shutdown marker; then `Closed`.
+    /// Starts a clean shutdown, which flushes and seals the log, writes the clean-shutdown marker
+    /// and reports `Closed`.
     ///
-    /// `producers`: what is known of producers at the appended end. Without it the next start reads
-    /// the whole log.
+    /// `producers` is the derived state at the appended end. Without it, the next startup scans the
+    /// whole log.
     ///
     /// # Panics
-    /// If the states were taken elsewhere.
+    /// Panics if `producers` was captured at a different offset.
     pub fn close(&mut self, producers: Option<StateAt>) {
         if self.state == State::Open {
             let taken_at = producers.as_ref().map(|snapshot| snapshot.end);
@@ -337,7 +361,7 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// Bytes that are appended and not durable yet.
+    /// Returns the number of appended bytes that are not yet durable.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {
         let in_flight = match self.in_flight {
@@ -348,92 +372,93 @@ impl<D: Disk> LogWriter<D> {
         self.queue.bytes() + in_flight
     }
 
-    /// End of what was appended (exclusive), durable or not.
+    /// Returns the log end offset (exclusive), including unflushed batches.
     #[must_use]
     pub fn appended_end(&self) -> Offset {
         self.appended.offset
     }
 
-    /// End of what is durable (exclusive).
+    /// Returns the end offset (exclusive) of the durable log.
     #[must_use]
     pub fn flushed_end(&self) -> Offset {
         self.flushed.offset
     }
 
-    /// Whether the segment after the active one is prepared.
+    /// Returns whether the next segment has been preallocated.
     #[must_use]
     pub fn has_spare(&self) -> bool {
         matches!(self.spare, SpareState::Ready(_))
     }
 
-    /// What found no room, until there is room again.
+    /// Returns the latest out-of-space error while the disk is full.
     #[must_use]
     pub fn why_full(&self) -> Option<&StorageError> {
         self.no_room.as_ref().map(|no_room| &no_room.why)
     }
 
-    /// Tries again what found no room, with the next [`Self::poll`]. To be called now and then
-    /// while [`Self::waits_for_room`].
+    /// Makes the next [`Self::poll`] retry work that ran out of disk space. Call this periodically
+    /// while [`Self::waits_for_room`] is true.
     pub fn try_again(&mut self) {
         if let Some(no_room) = &mut self.no_room {
             no_room.is_trying = true;
         }
     }
 
-    /// Whether the log is further than the note that a killed node is checked against.
+    /// Returns whether the durable log has grown past the end recorded in `quorate-end.tmp`.
     #[must_use]
     pub fn has_unnoted_end(&self) -> bool {
-        self.state == State::Open && self.flushed.offset > self.upkeep.noted_end
+        self.state == State::Open && self.flushed.offset > self.maintenance.noted_end
     }
 
-    /// Notes with one of the next [`Self::poll`]s how far the log is. To be called about once a
-    /// second while [`Self::has_unnoted_end`].
+    /// Schedules a job that records the log end in `quorate-end.tmp`. Call this about once a second
+    /// while [`Self::has_unnoted_end`] is true.
     pub fn note_end(&mut self) {
-        self.upkeep.wants_note = self.has_unnoted_end();
+        self.maintenance.wants_note = self.has_unnoted_end();
     }
 
-    /// Counts since the log was opened.
+    /// Returns the writer's counters since the log was opened.
     #[must_use]
     pub fn stats(&self) -> &WriterStats {
         &self.stats
     }
 
-    /// The memory of all groups but those of a single larger batch, to be made known to a ring
-    /// before the first of them.
+    /// Returns the reusable data buffers, for registration with io_uring before the first write. An
+    /// oversized batch uses a temporary buffer instead.
     pub fn group_buffers(&mut self) -> impl Iterator<Item = &mut AlignedBuf> {
         self.buffers.all_data()
     }
 
-    /// Copies what waits into the next group. To be called while one is in flight, best after it
-    /// was submitted: what is not copied by then is when the group is formed.
+    /// Copies queued batches into the next write group. Call this after submitting a group, so that
+    /// copying overlaps with I/O. Any remainder is copied when the group is formed.
     pub fn fill_next_group(&mut self) {
         self.fill();
     }
 
-    /// Bytes that [`Self::fill_next_group`] would look at, at most a group of them.
+    /// Returns the number of queued bytes that [`Self::fill_next_group`] has not copied yet.
     #[must_use]
     pub fn waiting_bytes(&self) -> usize {
         self.queue.bytes() - self.filling.bytes()
     }
 
-    /// Whether it is certain that [`Self::poll`] has nothing.
+    /// Returns `true` only if [`Self::poll`] is certain to return `None`.
     #[doc(hidden)]
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        let upkeep = &self.upkeep;
+        let maintenance = &self.maintenance;
         self.queue.len() == 0
             && self.state == State::Open
             && self.is_prepared()
             && self.unfinished.is_none()
-            && !upkeep.wants_note
-            && upkeep.recovery_point.is_none()
-            && upkeep.start.is_none()
+            && !maintenance.wants_note
+            && maintenance.recovery_point.is_none()
+            && maintenance.start.is_none()
     }
 
-    /// The next I/O to start, if any. To be called until `None` after every input.
+    /// Returns the next I/O to start. After every input, call this until it returns `None`.
     ///
-    /// At most one group is being written and one flushed, or one job is in flight, and at most one
-    /// job beside it: preparation, or what gives the group's segment its name.
+    /// Up to two write groups can be in flight, one being written and one being flushed. Jobs such
+    /// as a truncation or an epoch checkpoint update never overlap with write groups. One
+    /// maintenance job or segment rename may overlap with them.
     #[must_use]
     pub fn poll(&mut self) -> Option<Io<D>> {
         if matches!(self.state, State::Closed | State::Failed) {
@@ -443,27 +468,27 @@ impl<D: Disk> LogWriter<D> {
             InFlight::Nothing => self.next_main(),
             InFlight::Group {
                 is_flushing: true, ..
-            } if !self.is_naming && self.is_worth_overlapping() => self.next_group(),
+            } if !self.is_renaming && self.is_worth_overlapping() => self.next_group(),
             _ => None,
         };
         main.or_else(|| self.next_prepare())
     }
 
-    /// Takes note that the last group that was handed out is written, all of it, and that a flush
-    /// that covers it was submitted: the next one may be written meanwhile. Who never says so is
-    /// given one group at a time.
+    /// Records that the latest write group is fully written and its flush submitted, so the next
+    /// group may start. A driver that never calls this gets one group at a time.
     pub fn on_group_written(&mut self) {
         if let InFlight::Group { is_flushing, .. } = &mut self.in_flight {
             *is_flushing = true;
         }
     }
 
-    /// Takes back a group that was written and flushed, or failed.
+    /// Handles the completion of a write group and reclaims its buffers.
     ///
     /// # Errors
-    /// If it failed. Final: nothing more is written.
+    /// Fails if `result` is an error. The writer then stops permanently.
+    ///
     /// # Panics
-    /// If it is not the group in flight.
+    /// Panics if `io` is not the oldest group in flight.
     pub fn on_group_done(
         &mut self,
         io: GroupIo<D>,
@@ -486,7 +511,7 @@ impl<D: Disk> LogWriter<D> {
         self.stats.flushes += 1;
         self.stats.batches += io.end.batches;
         self.stats.bytes += group.bytes as u64;
-        if self.is_naming {
+        if self.is_renaming {
             self.unnamed = Some(io);
             return Ok(None);
         }
@@ -518,7 +543,8 @@ impl<D: Disk> LogWriter<D> {
         LogEvent::Flushed(flushed)
     }
 
-    /// Goes on in `spare`, which is to get its name.
+    /// Makes the preallocated file `spare` the active segment. The caller schedules the file's
+    /// rename.
     fn begin_next_segment(&mut self, spare: Spare<D::File>) {
         let is_empty = self.active.position == 0;
         let next = self.begin_active(self.flushed.offset, spare);

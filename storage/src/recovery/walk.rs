@@ -1,6 +1,5 @@
-//! One walk over all segments, in order: how far each is whole, and whether what stops it is the
-//! end of the log, a write that did not finish, or damage. Part of `inspect.rs`, whose header has
-//! the rules.
+//! Scans the segments in order and classifies each stop as the log end, a torn write or corruption.
+//! See `inspect.rs` for the rules.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
 use crate::error::{Context, Fault, Operation, RecoveryError, StateFileError, StorageError};
@@ -21,59 +20,59 @@ use quorate_ring::AlignedBuf;
 use std::mem;
 use std::path::{Path, PathBuf};
 
-/// One walk over all segments, in order.
+/// The state of recovery's sequential scan over the segments.
 pub(crate) struct Walk<'a> {
     what: &'a Inspection<'a>,
-    /// What the checkpoint says; `None` if the epochs are what the batches have.
+    /// The epoch checkpoint to validate against, or `None` to accept the batches' epochs.
     checkpoint: Option<&'a [EpochStart]>,
-    /// Where the next batch must begin; at last the log end.
+    /// The expected offset of the next batch. After the scan, this is the log end.
     pub next: Offset,
-    /// Of the last batch.
+    /// The epoch of the last batch scanned.
     pub epoch: Epoch,
-    /// Where each epoch begins, as the batches have it.
+    /// The epoch start offsets derived from the batches.
     pub epochs: Vec<EpochStart>,
-    /// Of the segments that hold batches.
+    /// The in-memory indexes of the non-empty segments.
     pub indexed: Vec<IndexedSegment>,
-    /// Index files that are missing or not what they should be.
+    /// Rebuilt contents for index files that are missing or incorrect.
     pub stale_indexes: Vec<IndexFiles>,
-    /// The last segment but one, if it still has its marks, and where its last batch ends.
+    /// The base offset and data length of the second-to-last segment, if it was not sealed.
     pub unsealed: Option<(Offset, u64)>,
-    /// The newest batches that name the voters.
+    /// The latest voter sets scanned.
     pub voter_sets: VoterSets,
-    /// What the batches say of idempotent producers.
+    /// The state derived from the batches so far.
     pub producers: DerivedState,
-    /// Batches before are known there already.
+    /// The offset below which batches are already reflected in `producers`.
     producers_at: Offset,
     pub batches: u64,
     pub bytes: u64,
-    /// Of the scanner that reads short segments.
+    /// The reusable read buffer for small segments.
     window: AlignedBuf,
-    /// Reads long segments.
+    /// The prefetching reader for large segments.
     ahead: Option<ReadAhead>,
     progress: Progress<'a>,
-    /// Bytes when it was last told.
-    told: u64,
+    /// The value of `bytes` at the last progress report.
+    reported_bytes: u64,
 }
 
-/// What a walk need not read.
+/// The log prefix that recovery need not scan, because a recovery checkpoint covers it.
 pub(crate) struct Skipped {
-    /// How many segments.
+    /// The number of skipped segments.
     pub segments: usize,
-    /// Their end, and the epoch of their last batch.
+    /// The end offset and last epoch of the skipped segments.
     pub end: OffsetAndEpoch,
     pub epochs: Vec<EpochStart>,
     pub indexed: Vec<IndexedSegment>,
     pub voter_sets: VoterSets,
-    /// What is known of producers, and at which offset. That may be later than `end`.
+    /// The derived state at `producers_at`, which may be past `end`.
     pub producers: DerivedState,
     pub producers_at: Offset,
     pub bytes: u64,
 }
 
-/// Bytes that are walked over between two reports of progress.
+/// The number of bytes scanned between progress reports.
 const PROGRESS_BYTES: u64 = 8 * 1024 * 1024;
 
-/// Where a segment stands among all.
+/// A segment's position relative to the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     Before,
@@ -81,17 +80,17 @@ pub(crate) enum Place {
     Last,
 }
 
-/// How far a segment is whole.
+/// The intact prefix of a scanned segment, and the fault that ended it.
 #[derive(Debug)]
 struct Extent {
     position: u64,
     fault: Option<Fault>,
-    /// Which of the awaited batch boundaries were met.
+    /// Whether each expected batch boundary was found.
     met: Vec<bool>,
     indexes: IndexFiles,
 }
 
-/// A batch boundary that a mark tells of.
+/// A batch boundary that the scan must find, according to the segment's recovery metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Boundary {
     position: u64,
@@ -125,29 +124,29 @@ impl<'a> Walk<'a> {
             window: AlignedBuf::zeroed(0),
             ahead,
             progress,
-            told: 0,
+            reported_bytes: 0,
         }
     }
 
-    /// Goes on behind the segments that need not be read.
+    /// Advances the scan past the segments that a recovery checkpoint covers.
     pub(crate) fn pass_over(&mut self, recovery_point: Skipped) {
         (self.next, self.epoch) = (recovery_point.end.offset, recovery_point.end.epoch);
         self.epochs = recovery_point.epochs;
         self.indexed = recovery_point.indexed;
         self.voter_sets = recovery_point.voter_sets;
-        (self.bytes, self.told) = (recovery_point.bytes, recovery_point.bytes);
+        (self.bytes, self.reported_bytes) = (recovery_point.bytes, recovery_point.bytes);
     }
 
-    /// Records that are told of must be there.
+    /// Checks that the segments and the epoch checkpoint exist if other files imply that they must.
     pub(crate) fn check_presence(
         &self,
         segments: &[Offset],
         identity: Option<LogIdentity>,
         clean: Option<CleanShutdown>,
     ) -> Result<(), RecoveryError> {
-        let is_told_of = self.checkpoint.is_some_and(|epochs| !epochs.is_empty())
+        let expects_records = self.checkpoint.is_some_and(|epochs| !epochs.is_empty())
             || clean.is_some_and(|marker| marker.log_end_offset > Offset(0));
-        if segments.is_empty() && is_told_of {
+        if segments.is_empty() && expects_records {
             let dir = self.what.dir.to_path_buf();
             return Err(RecoveryError::NoSegments { dir });
         }
@@ -165,7 +164,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Walks over the segment at `base`.
+    /// Scans and validates the segment with base offset `base`, and returns the state it is in.
     pub(crate) fn segment<D: Disk>(
         &mut self,
         disk: &D,
@@ -254,7 +253,7 @@ impl<'a> Walk<'a> {
         Ok(Tail::Foreign { position, torn })
     }
 
-    /// A full segment that was to be cut when the crash came.
+    /// Scans a segment that was rolled but not yet sealed. A torn write here counts as corruption.
     fn unsealed<F: DiskFile>(
         &mut self,
         file: &F,
@@ -294,7 +293,7 @@ impl<'a> Walk<'a> {
         let [durable, end] = self.boundaries(mark, base);
         let data_bytes = layout.data_bytes_before(mark.slots());
         let extent = self.walk(file, path, base, data_bytes, &[durable, end])?;
-        // The zeros at the end of a segment that is not full are no fault of it.
+        // Zeros after the data also stop the scan. The marks decide whether the stop is an error.
         let fault = extent
             .fault
             .clone()
@@ -328,7 +327,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Walks over the batches of one segment as far as they are whole and in their place.
+    /// Scans one segment up to the first corrupt or out-of-sequence batch.
     fn walk<F: DiskFile>(
         &mut self,
         file: &F,
@@ -338,7 +337,7 @@ impl<'a> Walk<'a> {
         awaited: &[Boundary],
     ) -> Result<Extent, RecoveryError> {
         let limit = limit.min(file.len().during(Operation::Read, path)?);
-        // They are not in the way while batches are checked.
+        // Move the reader out of `self`, so that both can be borrowed mutably.
         let mut ahead = self.ahead.take();
         let maps = Some(base) < self.what.mapped_below;
         let is_ahead = !maps && (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
@@ -372,7 +371,8 @@ impl<'a> Walk<'a> {
         extent
     }
 
-    /// `next` also copies a control batch into its argument.
+    /// Validates and indexes the batches of one segment. Each call to `next` returns a batch
+    /// header. For a control batch, it also copies the batch into the given buffer.
     fn walk_over(
         &mut self,
         mut next: impl FnMut(&mut Vec<u8>) -> Result<Option<BatchHeader>, ScanError>,
@@ -397,10 +397,11 @@ impl<'a> Walk<'a> {
                     indexes.add(&header, position);
                     indexed.add(header.base_offset, position, end_position);
                     self.advance(&header, &control);
-                    // Only now: no checksum covers the offset of a torn batch.
+                    // This must follow `check_place`, because the CRC does not cover a batch's
+                    // offset.
                     self.voter_sets.observe(&header, &control);
-                    if self.bytes - self.told >= PROGRESS_BYTES {
-                        self.tell(path);
+                    if self.bytes - self.reported_bytes >= PROGRESS_BYTES {
+                        self.report_progress(path);
                     }
                     self.meet(end_position, awaited, &mut met);
                 }
@@ -417,7 +418,7 @@ impl<'a> Walk<'a> {
                 }
             }
         };
-        self.tell(path);
+        self.report_progress(path);
         let position = indexed.end_position;
         if position > 0 {
             self.indexed.push(indexed);
@@ -434,7 +435,9 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Where the mark's group begins and ends. Mark 0 is older than the segment's name.
+    /// Returns the two batch boundaries that the recovery metadata `mark` records: the end of the
+    /// data that was already durable, and the end of the write. In an unused segment, both are the
+    /// segment start.
     fn boundaries(&self, mark: &Mark, base: Offset) -> [Boundary; 2] {
         if mark.sequence == 0 {
             let start = Boundary {
@@ -457,9 +460,9 @@ impl<'a> Walk<'a> {
         [durable, end]
     }
 
-    /// Tells how far the walk came.
-    fn tell(&mut self, path: &Path) {
-        self.told = self.bytes;
+    /// Invokes the progress callback.
+    fn report_progress(&mut self, path: &Path) {
+        self.reported_bytes = self.bytes;
         (self.progress)(path, self.bytes);
     }
 
@@ -474,7 +477,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Offset and epoch lie outside the CRC: they must be what comes next.
+    /// Checks a batch's base offset and epoch, which its CRC does not cover.
     fn check_place(&self, header: &BatchHeader, position: u64, base: Offset) -> Result<(), Fault> {
         let fault = |expected: String, found: String| {
             Err(Fault {
@@ -517,7 +520,8 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// `control`: the whole batch, if it is a control batch.
+    /// Applies a validated batch to the scan state. `control` holds its bytes if it is a control
+    /// batch.
     fn advance(&mut self, header: &BatchHeader, control: &[u8]) {
         if self
             .epochs
@@ -538,7 +542,7 @@ impl<'a> Walk<'a> {
         self.bytes += header.size as u64;
     }
 
-    /// Only to write them anew where they differ: nothing here reads them.
+    /// Schedules the index files for rewriting if they differ from `indexes`.
     fn compare_indexes<D: Disk>(&mut self, disk: &D, indexes: IndexFiles) {
         let same = |file, content: &Vec<u8>| {
             let path = segment_path(self.what.dir, indexes.base, file);
@@ -552,7 +556,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// The epoch that the checkpoint gives for `offset`; -1 before its first entry.
+/// Returns the epoch that the checkpoint gives for `offset`; -1 before its first entry.
 fn epoch_at(epochs: &[EpochStart], offset: Offset) -> Epoch {
     let after = epochs.partition_point(|entry| entry.start_offset <= offset);
     after
@@ -592,7 +596,8 @@ fn full(position: u64) -> Fault {
     }
 }
 
-/// The fault of a segment that ends before, or runs past, a boundary that a mark tells of.
+/// Returns the error to report when the scan did not find the expected batch `boundary`. If the
+/// scan stopped before that position, this is the scan's own `fault`.
 fn before_mark(position: u64, fault: Fault, boundary: Boundary) -> Fault {
     if position < boundary.position {
         return fault;

@@ -1,36 +1,38 @@
-//! Damages the files of a log in many places, and judges what a start makes of each.
+//! Corrupts a log's files at many positions and checks how recovery handles each case.
 
+use super::disk::{Mistake, TestDisk};
+use super::host::start;
+use super::model::{Model, end_of, rng};
+use super::script::{Script, run, small};
 use crate::common::{Rng, all_files, dir};
-use crate::disk::{Mistake, TestDisk};
-use crate::host::start;
-use crate::model::{Model, end_of, rng};
-use crate::script::{Script, run, small};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// What became of a fault.
+/// The result of opening and reading a damaged log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
-    /// The start is refused and says why; the disk is as it was.
+    /// Recovery fails with an error that includes the path. Unless the cause is an I/O error, the
+    /// files are unchanged.
     Refused,
-    /// The log is opened, and a read is refused.
+    /// The log opens, but reading it returns an error.
     RefusedOnRead,
-    /// Everything is there.
+    /// All flushed records are intact.
     Harmless,
-    /// The flushed records end here, without any error.
+    /// The log was silently truncated to this offset, losing flushed records.
     CutAt(i64),
-    /// Something was changed, and nobody is told.
+    /// Wrong records or a wrong election state were returned without an error.
     Wrong,
 }
 
-/// Opens the log and reads it.
+/// Opens and reads the log, and classifies the result by comparing it with `model`.
 pub fn outcome(disk: &TestDisk, model: &Model) -> Outcome {
     let before = all_files(&disk.sim, &dir());
     let host = match start(disk, &small()) {
         Ok(host) => host,
         Err(text) => {
             assert!(text.contains("/log/topic-0"), "no file is named: {text}");
-            // Where reading fails, recovery may have begun to write: it can be done again.
+            // A read error can occur after recovery has started writing. That is safe, because
+            // recovery can be repeated.
             let is_same = all_files(&disk.sim, &dir()) == before;
             assert!(is_same || text.starts_with("cannot "), "changed: {text}");
             return Outcome::Refused;
@@ -51,14 +53,15 @@ pub fn outcome(disk: &TestDisk, model: &Model) -> Outcome {
     }
 }
 
-/// A log to be damaged.
+/// An intact log, copies of which are damaged, and a model of its expected contents.
 pub struct Log {
     pub is_closed: bool,
     pub disk: TestDisk,
     pub model: Model,
 }
 
-/// Logs whose process died when all was flushed, and others that were closed.
+/// Builds the test logs. Each workload ends once with a kill after everything is flushed, and once
+/// with a clean shutdown.
 pub fn logs(mistake: Option<Mistake>) -> Vec<Log> {
     let mut logs = Vec::new();
     for script in [Script::rolls(1), Script::equal_sizes(1, 700)] {
@@ -79,7 +82,7 @@ pub fn logs(mistake: Option<Mistake>) -> Vec<Log> {
     logs
 }
 
-/// The damage to one file.
+/// A fault to inject into one file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Damage {
     Bit {
@@ -89,11 +92,11 @@ enum Damage {
     Unreadable {
         position: usize,
     },
-    /// As if it had never been written.
+    /// A sector reads as zeros, as if it had never been written.
     ZeroedSector {
         position: usize,
     },
-    /// A write of another block went here.
+    /// A block is overwritten with another block of the file, as by a misdirected write.
     CopiedBlock {
         from: usize,
         to: usize,
@@ -125,7 +128,8 @@ impl Damage {
         }
     }
 
-    /// Everything that can befall a file of `len` bytes; every `step`th byte of a large one.
+    /// Lists the faults to try on a file of `len` bytes. Bit flips are `step` bytes apart, or at
+    /// most 3 bytes apart in a small file.
     fn all(len: usize, step: usize, rng: &mut Rng) -> Vec<Self> {
         let step = if len < 2000 { step.min(3) } else { step };
         let mut all = Vec::new();
@@ -147,7 +151,7 @@ impl Damage {
     }
 }
 
-/// Which kind of file it is.
+/// Returns the category under which a file appears in the results table.
 fn kind(path: &Path, last_log: &Path) -> &'static str {
     let is_last = path == last_log;
     match path.extension().and_then(|extension| extension.to_str()) {
@@ -160,13 +164,13 @@ fn kind(path: &Path, last_log: &Path) -> &'static str {
     }
 }
 
-/// How often each outcome came of each damage to each kind of file.
+/// Outcome counts, keyed by whether the log was closed cleanly, the file kind and the damage kind.
 pub type Table = BTreeMap<(bool, &'static str, &'static str), BTreeMap<String, u64>>;
 
-/// Damages each file in each way, and checks that nothing is served or cut silently but what cannot
-/// be told. Gives what is against that.
+/// Injects each fault into each file and counts the outcomes in `table`. Returns a description of
+/// every case of silent corruption or data loss that recovery should have detected.
 pub fn damage_all(logs: &[Log], step: usize, table: &mut Table) -> Vec<String> {
-    let mut rng = rng(crate::workloads::seed(), 7);
+    let mut rng = rng(super::workloads::seed(), 7);
     let mut silent = Vec::new();
     for log in logs {
         let files: Vec<(PathBuf, usize)> = all_files(&log.disk.sim, &dir())
@@ -198,12 +202,12 @@ pub fn damage_all(logs: &[Log], step: usize, table: &mut Table) -> Vec<String> {
 }
 
 impl Log {
-    /// The rule of docs/log.md.
+    /// Returns whether the guarantees in docs/log.md allow `outcome` for this damage.
     fn may_be(&self, outcome: Outcome, kind: &str, damage: Damage) -> bool {
         match outcome {
             Outcome::Refused | Outcome::RefusedOnRead | Outcome::Harmless => true,
-            // The newest group, and the one that was being flushed when it was begun, where a
-            // sector is as it was before.
+            // A sector that reverts to its previous contents looks like a torn write. This may only
+            // affect the newest write group and the one being flushed when it started.
             Outcome::CutAt(end) => {
                 !self.is_closed
                     && kind == "last segment"

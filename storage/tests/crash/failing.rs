@@ -1,18 +1,18 @@
-//! A disk that fails and says so: writes, flushes, reads and room. Whatever the log makes of it, it
-//! starts again afterwards with everything that was flushed.
+//! Tests with a disk that reports errors: failed writes, flushes and reads, and lack of space.
+//! Afterwards the log must always recover with every flushed record.
 
+use super::disk::TestDisk;
+use super::host::start;
+use super::images::{JOURNAL, any_order, check_image};
+use super::model::rng;
+use super::script::{Script, run, run_on, small};
 use crate::common::dir;
-use crate::disk::TestDisk;
-use crate::host::start;
-use crate::images::{JOURNAL, any_order, check_image};
-use crate::model::rng;
-use crate::script::{Script, run, run_on, small};
 use quorate_storage::sim_disk::{FlushFault, WriteFault};
 use std::io::ErrorKind;
 
-/// The workloads that the faults befall.
+/// Returns the workloads into which I/O errors are injected.
 fn scripts() -> [Script; 3] {
-    let seed = crate::workloads::seed();
+    let seed = super::workloads::seed();
     [
         Script::rolls(seed),
         Script::overtaken(seed),
@@ -20,8 +20,8 @@ fn scripts() -> [Script; 3] {
     ]
 }
 
-/// Runs the script with what `arm` makes of the disk, then lets the process or the machine die and
-/// checks what the next start finds. Whether the run came to its end.
+/// Runs `script` with the faults that `arm` sets up, then checks recovery after a process kill and
+/// after power loss. Returns whether the script ran to completion.
 fn survives(script: &Script, what: &str, arm: impl Fn(&TestDisk)) -> bool {
     let disk = TestDisk::new(None);
     arm(&disk);
@@ -45,10 +45,11 @@ fn survives(script: &Script, what: &str, arm: impl Fn(&TestDisk)) -> bool {
     stopped.is_none()
 }
 
-/// A part of all faults, another for each seed; all of them take minutes.
+/// Returns a seed-dependent sample of the fault positions `1..=last`, because testing all of them
+/// takes minutes.
 fn sample(last: u64) -> impl Iterator<Item = u64> {
     const STEP: u64 = 7;
-    (1 + crate::workloads::seed() % STEP..=last).step_by(STEP as usize)
+    (1 + super::workloads::seed() % STEP..=last).step_by(STEP as usize)
 }
 
 #[test]
@@ -103,7 +104,8 @@ fn nothing_flushed_is_lost_on_a_disk_that_fills_up() {
     }
 }
 
-/// Recovery on a full disk starts, or says where it has no room and starts later.
+/// Checks recovery on a full disk. If it fails, the error must include the path, and a retry must
+/// succeed once space is freed.
 #[test]
 fn a_start_on_a_full_disk_says_where_and_harms_nothing() {
     let mut started = 0;

@@ -1,10 +1,12 @@
-//! Whoever carries out the log's I/O: the two writes of a group in any order, then its flush, then
-//! the report, and jobs beside them, each step when it is told to. Any number may be under way; a
-//! completion that is held back is what a stalled disk looks like.
+//! An I/O driver that executes the log's I/O one step at a time, in random order.
+//!
+//! A write group's data and mark are written in either order. Then the group is flushed, and
+//! finally its completion is reported to the writer. Background jobs are interleaved with these
+//! steps. Several tasks can be in flight, and a delayed completion simulates a stalled disk.
 
+use super::disk::{Mistake, TestDisk};
+use super::model::Violation;
 use crate::common::{Rng, dir};
-use crate::disk::{Mistake, TestDisk};
-use crate::model::Violation;
 use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
 use quorate_storage::{
@@ -16,17 +18,17 @@ use std::io;
 /// The configured voters.
 pub const VOTERS: [NodeId; 3] = [1, 2, 3];
 
-/// A log, and what is under way.
+/// An open log and its in-flight I/O.
 pub struct Host {
     pub disk: TestDisk,
     pub writer: LogWriter<TestDisk>,
     pub index: SegmentIndex,
     pub election: ElectionState,
-    /// As recovery found them: epoch and start offset.
+    /// The epochs found by recovery, each with its start offset.
     pub epochs: Vec<(i32, i64)>,
     pub log_end: i64,
     tasks: Vec<Task>,
-    /// What the group before wrote: file position and bytes.
+    /// The file position and data of the previous write group.
     last_data: Option<(u64, Vec<u8>)>,
     last_mark: Option<Mark>,
 }
@@ -34,7 +36,7 @@ pub struct Host {
 enum Task {
     Group(GroupTask),
     Job(Job<TestDisk>),
-    /// The job was carried out and nobody has heard of it.
+    /// A background job that has run, but whose result has not been reported to the writer yet.
     Done(JobDone<TestDisk>, &'static str),
 }
 
@@ -42,14 +44,14 @@ struct GroupTask {
     io: GroupIo<TestDisk>,
     is_data_written: bool,
     is_mark_written: bool,
-    /// The writer was told so.
+    /// Whether the writer has been notified that the group is written and its flush submitted.
     is_flush_submitted: bool,
-    /// The group before was flushed when this one was on its way.
+    /// Whether the previous write group was still in flight when this one started.
     is_overlapped: bool,
     flushed: Option<io::Result<()>>,
 }
 
-/// Starts on a disk as a node does: its vote first, then its log. The error says why there is none.
+/// Loads the election state and then recovers the log, in the same order as a node at startup.
 pub fn start(disk: &TestDisk, config: &LogConfig) -> Result<Host, Violation> {
     disk.set_recovering(true);
     let started = start_log(disk, config);
@@ -104,12 +106,12 @@ impl Host {
         assert!(self.tasks.len() < 16, "too much under way");
     }
 
-    /// Whether a group is on its way.
+    /// Returns whether a write group is in flight.
     pub fn has_group(&self) -> bool {
         self.tasks.iter().any(|task| matches!(task, Task::Group(_)))
     }
 
-    /// Whether a truncation is being carried out.
+    /// Returns whether a truncation job is in flight.
     pub fn is_truncating(&self) -> bool {
         self.tasks.iter().any(|task| match task {
             Task::Job(job) => job.name() == "truncate",
@@ -118,9 +120,9 @@ impl Host {
         })
     }
 
-    /// One step of something that is under way. `None` if nothing is.
+    /// Advances a random in-flight task by one step. Returns `None` if the writer is idle.
     pub fn step(&mut self, rng: &mut Rng) -> Option<Result<Option<LogEvent>, StorageError>> {
-        // As a node does about once a second.
+        // A real node does this about once a second.
         if rng.chance(10) {
             self.writer.note_end();
             let choices = [Zeros::Write, Zeros::Yield, Zeros::Skip];
@@ -136,7 +138,7 @@ impl Host {
     }
 
     fn step_of(&mut self, index: usize, rng: &mut Rng) -> Result<Option<LogEvent>, StorageError> {
-        // Groups are flushed and told of in their order.
+        // Write groups are flushed and completed in submission order.
         let is_group = |task: &Task| matches!(task, Task::Group(_));
         let first_group = self.tasks.iter().position(is_group);
         match self.tasks.remove(index) {
@@ -178,8 +180,8 @@ impl Host {
         event
     }
 
-    /// The next write of a group, or its flush. As the ring's driver: what is short or interrupted
-    /// is written again, everything else is final.
+    /// Performs a write group's next write, or its flush. As in the io_uring driver, short and
+    /// interrupted writes are retried, and other errors are fatal.
     fn advance(&mut self, group: &mut GroupTask, rng: &mut Rng) {
         let io = &group.io;
         let is_early = self.disk.mistake == Some(Mistake::FlushOvertakesWrite);
@@ -222,7 +224,8 @@ impl Host {
         write_whole(file, &io.mark, at)
     }
 
-    /// The mark in `block`, made to say that all before its group is durable.
+    /// Returns a copy of the recovery metadata in `block`, altered to claim that all earlier writes
+    /// are durable.
     fn vouching(&mut self, block: &[u8]) -> Vec<u8> {
         let identity = LogIdentity(block[16..32].try_into().unwrap());
         let base = i64::from_be_bytes(block[32..40].try_into().unwrap());
@@ -251,14 +254,15 @@ impl Host {
         Ok(())
     }
 
-    /// A clean stop; the batches of these tests have no producers.
+    /// Starts a clean shutdown. The producer state is empty, because test batches have no producer
+    /// ids.
     pub fn close(&mut self) {
         let none = DerivedState::new(ProducerLimits::default(), self.index.log_start());
         self.writer
             .close(Some(none.snapshot(self.writer.appended_end())));
     }
 
-    /// Carries everything out. Gives what was reported.
+    /// Executes I/O until the writer is idle, and returns the resulting events.
     pub fn settle(&mut self, rng: &mut Rng) -> Result<Vec<LogEvent>, StorageError> {
         let mut events = Vec::new();
         while let Some(stepped) = self.step(rng) {
@@ -267,7 +271,7 @@ impl Host {
         Ok(events)
     }
 
-    /// All batches below the flushed end, read back.
+    /// Reads all flushed batches from the disk.
     pub fn read_all(&self) -> Result<Vec<Vec<u8>>, Violation> {
         let end = self.index.flushed_end();
         let mut out = Vec::new();

@@ -1,33 +1,39 @@
-//! Crash images: a workload is cut at its operations, each cut survived in many ways, each image
-//! recovered, and recovery itself cut and survived.
+//! Generates and checks crash images, which are the disk states that a crash can leave behind.
+//!
+//! A workload is stopped at a disk operation (the crash point). Each crash point yields several
+//! images, which differ in the unflushed changes that survive. Every image is recovered and checked
+//! against the model. For some images, recovery itself is crashed and checked in the same way.
 
+use super::disk::{Mistake, TestDisk};
+use super::host::{Host, VOTERS, start};
+use super::model::{Model, Violation, rng};
+use super::script::{Script, check_found, run, small};
 use crate::common::{Rng, all_files, batch, dir};
-use crate::disk::{Mistake, TestDisk};
-use crate::host::{Host, VOTERS, start};
-use crate::model::{Model, Violation, rng};
-use crate::script::{Script, check_found, run, small};
 use quorate_raft::{ElectionState, Epoch, Offset};
 use quorate_storage::sim_disk::{CrashRules, EntryOrder};
 use quorate_storage::write_quorum_state;
 
-/// How thoroughly a script is explored.
+/// The limits on how many crash scenarios are tested for a workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// Every how many operations the workload is cut.
+    /// The number of disk operations between crash points in the workload.
     pub cut_every: u64,
-    /// Images by chance for each cut, beside nothing, everything and the process alone.
+    /// The number of random post-crash disk states to test per crash, in addition to the fixed
+    /// cases.
     pub by_chance: usize,
-    /// Single parts kept, and single parts lost, at most.
+    /// The maximum number of disk states to test per crash in which exactly one unflushed change
+    /// survives. The same limit applies to states in which exactly one is lost.
     pub singles: usize,
-    /// Images of each cut whose recovery is cut as well.
+    /// Controls how often recovery itself is crashed. For a value n, this happens for the first n
+    /// disk states of each crash, and for n percent of the others.
     pub recoveries: usize,
-    /// Every how many operations recovery is cut.
+    /// The number of disk operations between crash points in recovery.
     pub recovery_cut_every: u64,
 }
 
 impl Budget {
-    /// Everything, in minutes.
-    #[allow(dead_code)] // only `exhaustive.rs` takes it
+    /// A budget that covers every crash point and takes minutes.
+    #[allow(dead_code)] // used only by `exhaustive.rs`
     pub const FULL: Self = Self {
         cut_every: 1,
         by_chance: 6,
@@ -35,7 +41,7 @@ impl Budget {
         recoveries: 2,
         recovery_cut_every: 1,
     };
-    /// A sample, in seconds.
+    /// A budget that samples the crash points and takes seconds.
     pub const SAMPLE: Self = Self {
         cut_every: 7,
         by_chance: 3,
@@ -45,7 +51,7 @@ impl Budget {
     };
 }
 
-/// What was tried.
+/// Counts of the crash points and crash images checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     pub cuts: u64,
@@ -53,14 +59,14 @@ pub struct Tally {
     pub of_recovery: u64,
 }
 
-/// What a crash keeps.
+/// Selects which unflushed changes survive a crash.
 #[derive(Clone, Copy, Debug)]
 enum Survival {
-    /// The process dies, the disk goes on.
+    /// Only the process dies, so unflushed changes remain cached.
     ProcessDies,
     Nothing,
     Everything,
-    /// Only the one part with this number, or all but it.
+    /// Only the unflushed change with this index survives.
     Only(usize),
     AllBut(usize),
     ByChance {
@@ -73,7 +79,7 @@ pub const JOURNAL: CrashRules = CrashRules {
     entries: EntryOrder::Journal,
 };
 
-/// How many parts a crash can keep or lose, and whether single ones are worth trying.
+/// Returns the number of unflushed changes that a crash can independently keep or lose.
 fn parts(disk: &TestDisk) -> usize {
     let disk = disk.duplicate();
     let mut count = 0;
@@ -141,7 +147,8 @@ fn survivals(disk: &TestDisk, budget: &Budget, rng: &mut Rng) -> Vec<Survival> {
     all
 }
 
-/// Cuts `script` at its operations. The first thing that is wrong ends it.
+/// Crashes `script` at the points selected by `budget` and checks recovery. Stops at the first
+/// violation.
 pub fn explore(
     script: &Script,
     mistake: Option<Mistake>,
@@ -177,13 +184,14 @@ pub fn explore(
     Ok(())
 }
 
-/// What holds for all images of one cut.
+/// The expected log contents and test limits shared by all disk states that one crash can leave.
 struct Cut<'a> {
     model: &'a Model,
     budget: &'a Budget,
 }
 
-/// Recovers, and recovers again: what was reported stays.
+/// Recovers `image` and checks it against `model`. Then restarts, possibly after an append or
+/// another crash, to check that the recovered state was durable.
 pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), Violation> {
     let host = start(&image, &small()).map_err(|text| refused(&image, &text))?;
     let mut found = check_found(&host, model)?;
@@ -210,7 +218,7 @@ pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), 
 }
 
 impl Cut<'_> {
-    /// Cuts recovery itself.
+    /// Crashes the recovery of `image` at several points and checks each resulting image.
     fn check_cut_recoveries(
         &self,
         image: &TestDisk,
@@ -257,8 +265,8 @@ fn history_of(found: &[Vec<u8>]) -> Vec<(i64, i32, Vec<u8>)> {
     entries.collect()
 }
 
-/// Appends a batch at the end, flushes, and closes or not. Gives the batch and the vote file's
-/// state.
+/// Appends and flushes one batch, and closes the log half of the time. Returns the batch and the
+/// stored election state.
 fn append_one(mut host: Host, rng: &mut Rng) -> Result<(Vec<u8>, ElectionState), Violation> {
     let end = Offset(host.log_end);
     let epoch = host.election.epoch.max(Epoch(1));

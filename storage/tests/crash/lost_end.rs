@@ -1,28 +1,30 @@
-//! The end of the log is lost after the process died: its last segments are gone, empty, cut at the
-//! end of a batch, or older copies of themselves. What is left are whole batches, as after a crash
-//! that met a log which was being sealed. The start must tell the two apart at every moment.
+//! Checks that recovery detects a log whose tail was lost after the process died.
+//!
+//! The last segments are deleted, emptied, truncated at a batch boundary, or replaced by older
+//! copies. Only valid batches remain, just as after a crash while a segment was being sealed.
+//! Recovery must distinguish the two cases at every crash point.
 
+use super::disk::TestDisk;
+use super::host::start;
+use super::images::Budget;
+use super::model::{Model, Violation, rng};
+use super::script::{Script, check_found, run, small};
 use crate::common::{Rng, all_files, dir};
-use crate::disk::TestDisk;
-use crate::host::start;
-use crate::images::Budget;
-use crate::model::{Model, Violation, rng};
-use crate::script::{Script, check_found, run, small};
 use quorate_format::batches;
 use quorate_storage::Disk;
 use std::path::PathBuf;
 
-/// What came of the damage, how often.
+/// Counts of the recovery outcomes for logs with a damaged tail.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Noticed {
     pub refused: u64,
-    /// Everything that was flushed is there all the same.
+    /// The number of recoveries that found every flushed record despite the damage.
     pub harmless: u64,
 }
 
 impl Noticed {
-    /// Starts on a damaged disk. It refuses and names a file or the directory, or has all that was
-    /// flushed.
+    /// Recovers a damaged image and counts the outcome. Recovery must either fail with an error
+    /// that includes the path, or find every flushed record.
     fn start(&mut self, image: &TestDisk, model: &Model) -> Result<(), Violation> {
         match start(image, &small()) {
             Ok(host) => {
@@ -44,7 +46,7 @@ fn segments(disk: &TestDisk) -> Vec<(PathBuf, Vec<u8>)> {
         .collect()
 }
 
-/// Where the batches of a segment end, but for the last one.
+/// Returns the end position of each batch in a segment, except for the last batch.
 fn ends_of_batches(content: &[u8]) -> Vec<usize> {
     let whole = batches(content).map_while(Result::ok);
     let mut ends: Vec<usize> = whole.map(|(_, range)| range.end).collect();
@@ -52,7 +54,7 @@ fn ends_of_batches(content: &[u8]) -> Vec<usize> {
     ends
 }
 
-/// Disks that lost the log's end in different ways, and what was done to each.
+/// Returns copies of `disk` that lost the log's tail in different ways, each with a description.
 fn damaged(disk: &TestDisk, rng: &mut Rng) -> Vec<(String, TestDisk)> {
     let segments = segments(disk);
     let mut images = Vec::new();
@@ -78,7 +80,7 @@ fn damaged(disk: &TestDisk, rng: &mut Rng) -> Vec<(String, TestDisk)> {
     images
 }
 
-/// Kills the process at the operations of `script` and damages what it leaves.
+/// Kills `script` at each crash point, damages the log's tail, and checks recovery.
 pub fn lose_ends(script: &Script, budget: &Budget) -> Result<Noticed, Violation> {
     let operations = run(script, None, None)?.disk.sim.operations();
     let mut rng = rng(script.seed, 9);
@@ -96,15 +98,18 @@ pub fn lose_ends(script: &Script, budget: &Budget) -> Result<Noticed, Violation>
     Ok(noticed)
 }
 
-/// Whether the newer state of a segment goes on where the older one ends. A truncation may have
-/// come in between: after one, a real log has other epochs there, and these scripts may not.
+/// Returns whether the batches in `older` are a prefix of `newer`.
+///
+/// The test uses this to skip segment copies from before a truncation. In a real log, their epochs
+/// would reveal them as stale, but the test workloads may reuse an epoch.
 fn is_of_one_history(older: &[u8], newer: &[u8]) -> bool {
     let whole = batches(older).map_while(Result::ok);
     let end = whole.last().map_or(0, |(_, range)| range.end);
     newer.get(..end) == Some(&older[..end])
 }
 
-/// Puts every older state of the last segment in its place, after the end was noted.
+/// Replaces the last segment with earlier versions of itself after the log end has been recorded,
+/// and checks recovery for each version.
 pub fn bring_back_older_copies(script: &Script, budget: &Budget) -> Result<Noticed, Violation> {
     let ran = run(&script.noted(), None, None)?;
     let (path, newest) = segments(&ran.disk).pop().expect("a segment");

@@ -1,12 +1,13 @@
-//! A disk that lies: what was flushed is not there, is something else, or stands elsewhere. It is
-//! noticed at the start or when it is read, or it does no harm. docs/log.md lists what cannot be
-//! told from a write that a crash interrupted; here it is checked to be no more than that.
+//! Tests with a disk that silently loses, corrupts or misdirects flushed writes.
+//!
+//! Each fault must be harmless, or be detected by recovery or by a read. The only exceptions are
+//! those in docs/log.md, which cannot be distinguished from a write torn by a crash.
 
+use super::damage::{Outcome, Table, check_damage, damage_all, logs, outcome};
+use super::disk::{Mistake, TestDisk};
+use super::model::rng;
+use super::script::{Script, run, run_on};
 use crate::common::{all_files, dir};
-use crate::damage::{Outcome, Table, check_damage, damage_all, logs, outcome};
-use crate::disk::{Mistake, TestDisk};
-use crate::model::rng;
-use crate::script::{Script, run, run_on};
 use quorate_storage::sim_disk::{FlushFault, WriteFault};
 
 #[test]
@@ -23,7 +24,7 @@ fn marks_that_are_ignored_are_found() {
     assert!(cuts.count() > 10, "{}", silent.join("\n"));
 }
 
-/// A whole segment in the place of another, with the right name and valid checksums.
+/// Overwrites one segment with another, so that the file name and all checksums remain valid.
 #[test]
 fn a_segment_in_the_place_of_another_is_refused() {
     for log in logs(None) {
@@ -47,13 +48,13 @@ fn a_segment_in_the_place_of_another_is_refused() {
     }
 }
 
-/// Runs a workload of which one operation goes wrong unnoticed, and looks at what is left when the
-/// process dies, and when the power fails. Gives the end of what is found, if it is not refused.
+/// Runs `script` with the silent fault that `arm` sets up, then checks recovery after a process
+/// kill and after power loss.
 fn left_by(script: &Script, what: &str, arm: impl Fn(&TestDisk)) {
     let disk = TestDisk::new(None);
     arm(&disk);
     let (model, stopped) = run_on(script, &disk);
-    // Found by itself, at one of the starts inside of the workload or by a truncation.
+    // A restart or a truncation within the workload has already detected the fault.
     if stopped.is_some() {
         return;
     }
@@ -73,9 +74,10 @@ fn left_by(script: &Script, what: &str, arm: impl Fn(&TestDisk)) {
     }
 }
 
-/// Without kills inside, after which a run would know of less than was flushed.
+/// Returns workloads without restarts, because a restart could make the model forget flushed
+/// records.
 fn scripts() -> [Script; 2] {
-    let seed = crate::workloads::seed();
+    let seed = super::workloads::seed();
     [
         Script::overtaken(seed).settled(),
         Script::rolls(seed).without_starts().settled(),
@@ -91,7 +93,7 @@ fn a_write_that_is_lost_or_strays_costs_no_more_than_the_newest_group() {
             left_by(&script, &format!("write {nth} is lost"), |disk| {
                 disk.sim.disturb_write(nth, WriteFault::Lost);
             });
-            // To the first segment, which is there from the start.
+            // Misdirect the write into the first segment, which exists from the start.
             let at = 4096 * rng.below(6) as u64;
             let stray = WriteFault::Misdirected {
                 path: crate::common::log_path(0),
@@ -106,7 +108,8 @@ fn a_write_that_is_lost_or_strays_costs_no_more_than_the_newest_group() {
     }
 }
 
-/// What D1 forbids. Nothing wrong is served; what is missing is the newest group.
+/// The disk reports a flush as successful without persisting the data, which violates assumption D1
+/// in docs/log.md. The newest write group may be lost, but no wrong data may be served.
 #[test]
 fn a_flush_that_lies_costs_no_more_than_the_newest_group() {
     for script in scripts() {

@@ -1,36 +1,36 @@
-//! Workloads: what a node asks of its log, step by step, and a run of them on a disk that may stop
-//! at any operation.
+//! Scripted log workloads, and a runner that executes them on a disk that can crash at any
+//! operation.
 
+use super::disk::{Mistake, TestDisk};
+use super::host::{Host, VOTERS, start};
+use super::model::{Model, Violation, end_of, rng};
 use crate::common::{Rng, batch, config, dir, log_path};
-use crate::disk::{Mistake, TestDisk};
-use crate::host::{Host, VOTERS, start};
-use crate::model::{Model, Violation, end_of, rng};
 use quorate_raft::{ElectionState, Epoch, Generation, Offset, ReplicaKey};
 use quorate_storage::{LogConfig, LogEvent, StorageError, write_quorum_state};
 
 /// One step of a workload.
 #[derive(Clone, Copy, Debug)]
 pub enum Step {
-    /// A batch of `size` bytes, of the last batch's epoch or the next. What quorum-state must say
-    /// before is written first.
+    /// Appends a batch of `size` bytes in the last batch's epoch or the next one. A new epoch is
+    /// first stored in `quorum-state`.
     Append { size: usize, is_next_epoch: bool },
-    /// All but the last so many batches are kept.
+    /// Truncates this many batches from the end of the log.
     TruncateBack(usize),
-    /// The log is cut to where its last segment begins that holds batches.
+    /// Truncates the log to the start of its last non-empty segment.
     TruncateToSegment,
-    /// So many steps of what is under way, by chance.
+    /// Executes this many randomly chosen steps of the in-flight I/O.
     Advance(usize),
-    /// Everything is carried out.
+    /// Executes all pending I/O.
     Settle,
-    /// A vote in the epoch that is known.
+    /// Stores a vote for this node in the current epoch.
     Vote(i32),
-    /// The process dies and starts again; the disk goes on.
+    /// Kills and restarts the process, without a power loss.
     Kill,
-    /// A clean stop.
+    /// Closes the log cleanly.
     Close,
-    /// A clean stop, and a start.
+    /// Closes the log cleanly and reopens it.
     Restart,
-    /// Everything is carried out, and the end of the log noted.
+    /// Executes all pending I/O, then records the log end on disk with `LogWriter::note_end`.
     Note,
 }
 
@@ -38,7 +38,7 @@ use Step::{
     Advance, Append, Close, Kill, Note, Restart, Settle, TruncateBack, TruncateToSegment, Vote,
 };
 
-/// A workload and the chance in it.
+/// A named sequence of workload steps, with the seed for its random choices.
 #[derive(Clone, Debug)]
 pub struct Script {
     pub name: String,
@@ -46,8 +46,8 @@ pub struct Script {
     pub steps: Vec<Step>,
 }
 
-/// Small segments, so that they are rolled often, and small groups, so that the next is often full
-/// while one is flushed.
+/// Returns a configuration with small segments, so that they roll often, and small write groups, so
+/// that the next group often fills up during a flush.
 pub fn small() -> LogConfig {
     LogConfig {
         group_bytes_max: 2048,
@@ -78,8 +78,8 @@ impl Script {
         }
     }
 
-    /// Batches of one size, a whole number of sectors, in three epochs, cut and written again: old
-    /// and new ones can be mistaken for each other wherever they stand.
+    /// Creates a workload that truncates and rewrites equally sized batches over several epochs.
+    /// Old and new batches share their boundaries, so stale data can look valid.
     pub fn equal_sizes(seed: u64, size: usize) -> Self {
         let mut steps = vec![next(size), same(size), same(size), Settle];
         for _ in 0..2 {
@@ -92,7 +92,8 @@ impl Script {
         Self::new(&format!("equal batches of {size} bytes"), seed, steps)
     }
 
-    /// Segments that fill up, one batch larger than any, a clean stop and a vote in between.
+    /// Creates a workload with frequent segment rolls, a batch larger than a segment, votes and
+    /// restarts.
     pub fn rolls(seed: u64) -> Self {
         let mut steps = Vec::new();
         for size in [5000, 7000, 4000, 384, 9000, 8192, 8191, 700, 20_000, 61] {
@@ -105,34 +106,35 @@ impl Script {
         Self::new("rolls", seed, steps)
     }
 
-    /// The same, and all of it flushed in the end.
+    /// Returns a copy of this script that ends by flushing everything.
     pub fn settled(&self) -> Self {
         let mut settled = self.clone();
         settled.steps.push(Settle);
         settled
     }
 
-    /// The same, and the end of the log noted.
+    /// Returns a copy of this script that ends by flushing everything and recording the log end.
     pub fn noted(&self) -> Self {
         let mut noted = self.clone();
         noted.steps.push(Note);
         noted
     }
 
-    /// The same in one life.
+    /// Removes all kills and restarts from this script.
     pub fn without_starts(mut self) -> Self {
         self.steps.retain(|step| !matches!(step, Kill | Restart));
         self
     }
 
-    /// The same, and a clean stop in the end.
+    /// Returns a copy of this script that ends with a clean shutdown.
     pub fn closed(&self) -> Self {
         let mut closed = self.clone();
         closed.steps.push(Close);
         closed
     }
 
-    /// Truncations while a group that they cut off is on its way, in each of its steps.
+    /// Creates a workload that truncates the batches of an in-flight write group at each stage of
+    /// its I/O.
     pub fn overtaken(seed: u64) -> Self {
         let mut steps = vec![next(1024), same(1024), Settle];
         for count in 1..9 {
@@ -142,7 +144,8 @@ impl Script {
         Self::new("truncations of what is in flight", seed, steps)
     }
 
-    /// More than a group is always waiting, and batches end anywhere in a block.
+    /// Creates a workload that keeps more than one write group queued, with batches that are not
+    /// block-aligned.
     pub fn crowded(seed: u64) -> Self {
         let mut steps = Vec::new();
         for size in [700, 1500, 2100, 300, 1000, 5000, 1024, 900] {
@@ -155,7 +158,7 @@ impl Script {
         Self::new("crowded", seed, steps)
     }
 
-    /// Anything.
+    /// Creates a random workload.
     pub fn chance(seed: u64) -> Self {
         let mut rng = rng(seed, 1);
         let usual = [512, 700, 1024, 4096][rng.below(4)];
@@ -185,13 +188,13 @@ impl Script {
     }
 }
 
-/// Where a workload ended.
+/// The disk and the reference model at the point where a workload stopped.
 pub struct Ran {
     pub disk: TestDisk,
     pub model: Model,
 }
 
-/// A run of a script.
+/// The state of a running script.
 struct Run {
     host: Host,
     model: Model,
@@ -199,9 +202,9 @@ struct Run {
     tag: u64,
 }
 
-/// Why a run goes on no more.
+/// The reason why a script stopped early.
 enum Stop {
-    /// The disk stopped, as it was told to.
+    /// The simulated disk reached its configured crash point.
     Disk,
     Violation(Violation),
 }
@@ -218,7 +221,7 @@ impl From<Violation> for Stop {
     }
 }
 
-/// Runs `script` on a new disk that stops after operation `crash_after`.
+/// Runs `script` on a new disk that crashes after operation `crash_after`, if given.
 pub fn run(
     script: &Script,
     mistake: Option<Mistake>,
@@ -235,14 +238,14 @@ pub fn run(
     }
 }
 
-/// Most of the time would go into handing memory back to the kernel and asking for it again. An
-/// allocator like glibc's keeps as much at hand as was once freed at a time.
+/// Frees one large allocation, which raises glibc's threshold for returning memory to the kernel.
+/// Otherwise the tests spend most of their time releasing and reacquiring memory.
 fn keep_freed_memory() {
     static ONCE: std::sync::Once = std::sync::Once::new();
     ONCE.call_once(|| drop(std::hint::black_box(vec![1_u8; 16 << 20])));
 }
 
-/// Runs `script` on `disk` until it is over or something stops it, and says what.
+/// Runs `script` on `disk`. Returns the model, and the reason if the script stopped early.
 pub fn run_on(script: &Script, disk: &TestDisk) -> (Model, Option<String>) {
     keep_freed_memory();
     let mut model = Model::new(disk.mistake == Some(Mistake::OldGenerationCounts));
@@ -335,7 +338,7 @@ impl Run {
         self.host.writer.truncate(Offset(end), generation);
     }
 
-    /// How many batches of the log lie before the last segment that is not at its end.
+    /// Returns the number of batches before the last non-empty segment.
     fn batches_before_last_segment(&mut self) -> usize {
         let history = self.model.current().clone();
         let end = end_of(&history).0;
@@ -352,7 +355,7 @@ impl Run {
         Ok(())
     }
 
-    /// One step of what is under way; whether there was any.
+    /// Executes one step of the in-flight I/O. Returns `false` if there was none.
     fn advance(&mut self) -> Result<bool, Stop> {
         let Some(stepped) = self.host.step(&mut self.rng) else {
             return Ok(false);
@@ -360,7 +363,7 @@ impl Run {
         if let Some(event) = stepped? {
             self.on_event(&event);
         }
-        // A job notices at its end only.
+        // A background job reports a disk failure only on completion, so check the disk directly.
         if self.host.disk.sim.is_crashed() {
             return Err(Stop::Disk);
         }
@@ -383,7 +386,7 @@ impl Run {
         self.settle()
     }
 
-    /// What was under way is gone; what the disk has is found.
+    /// Discards the in-flight I/O, recovers the log, and checks it against the model.
     fn start_again(&mut self) -> Result<(), Stop> {
         let disk = self.host.disk.clone();
         self.host = start(&disk, &small())?;
@@ -393,7 +396,7 @@ impl Run {
     }
 }
 
-/// Whether what a start found may be there, in itself and by the model. Gives the batches.
+/// Checks that the recovered log is self-consistent and allowed by `model`. Returns its batches.
 pub fn check_found(host: &Host, model: &Model) -> Result<Vec<Vec<u8>>, Violation> {
     let found = host.read_all()?;
     model.check(&found)?;

@@ -1,8 +1,8 @@
-//! The workloads of a seed, and the checks that run on each of them.
+//! Builds the workloads for a seed and runs the crash checks on each of them.
 
-use crate::images::{Budget, Tally, explore};
-use crate::lost_end;
-use crate::script::Script;
+use super::images::{Budget, Tally, explore};
+use super::lost_end;
+use super::script::Script;
 
 pub fn seed() -> u64 {
     let given = std::env::var("QUORATE_CRASH_SEED").ok();
@@ -15,7 +15,7 @@ pub fn seed() -> u64 {
     })
 }
 
-/// `chances` is how many workloads by chance there are beside the written ones.
+/// Returns the fixed workloads followed by `chances` random ones.
 pub fn scripts(chances: u64) -> Vec<Script> {
     let seed = seed();
     let mut scripts: Vec<_> = [512, 1024, 4096]

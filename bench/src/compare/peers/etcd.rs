@@ -1,34 +1,35 @@
-//! Three members of etcd with their defaults.
+//! Starts a three-member etcd cluster with default settings.
 
-use crate::processes::{Processes, brought};
+use crate::processes::{Processes, peer_file};
 use crate::site::Site;
 use std::error::Error;
 use std::path::Path;
 use std::process::Command;
 
-/// A member's port for its peers is this much above its port for clients.
+/// The offset from a member's client port to its peer port.
 const PEER_PORT_DISTANCE: u16 = 10;
 
-/// Port of the first member's clients.
+/// The client port of the first member.
 pub(super) const BASE_PORT: u16 = 32_379;
 
 const MEMBERS: u16 = 3;
 
-/// Starts them. Returns where their clients ask, HOST:PORT.
+/// Starts the etcd members, and returns their processes and client addresses (`HOST:PORT`).
 pub(super) fn start(
     peers: &Path,
     parent: &Path,
     site: &Site,
 ) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
     start_program(
-        &brought(peers, "etcd")?,
-        Processes::new(parent, "etcd")?,
+        &peer_file(peers, "etcd")?,
+        Processes::new(parent)?,
         BASE_PORT,
         site,
     )
 }
 
-/// The same with any program that takes etcd's flags.
+/// Starts three members of any binary that accepts etcd's flags, and returns their processes and
+/// client addresses.
 pub(super) fn start_program(
     program: &Path,
     mut processes: Processes,
@@ -38,7 +39,7 @@ pub(super) fn start_program(
     let ports = base_port..base_port + MEMBERS;
     let distant = ports
         .clone()
-        .map(|port| site.distant(port + PEER_PORT_DISTANCE));
+        .map(|port| site.peer_address(port + PEER_PORT_DISTANCE));
     let distant = distant.collect::<Result<Vec<_>, _>>()?;
     let members =
         (ports.clone().zip(&distant)).map(|(port, peer)| format!("m{port}=http://{peer}"));
@@ -57,8 +58,8 @@ pub(super) fn start_program(
         command.args(["--initial-advertise-peer-urls", &advertised]);
         command
             .arg("--data-dir")
-            .arg(site.dir(index, &processes.directory).join(&name));
-        processes.start(&name, command)?;
+            .arg(site.dir(index, processes.directory()).join(&name));
+        processes.start(command)?;
     }
     let endpoints = ports.map(|port| format!("127.0.0.1:{port}"));
     Ok((processes, endpoints.collect()))

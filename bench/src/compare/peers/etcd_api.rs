@@ -1,4 +1,4 @@
-//! `quorate-etcd` and etcd in turn, with the same flags and the same client.
+//! Compares `quorate-etcd` with etcd in alternating runs, using the same flags and client.
 
 use super::grpc::{self, PUT, PutRequest, ask, connect, connect_to_leader};
 use super::{etcd, etcd_keys};
@@ -7,7 +7,7 @@ use crate::etcd_api::{Arguments, SYSTEMS};
 use crate::key_calls::{Call, Outcome, Store, all, block_on, new_key};
 use crate::latency::Latencies;
 use crate::meter::{Meter, resident_mib};
-use crate::processes::{Processes, brought};
+use crate::processes::{Processes, peer_file};
 use crate::rounds::Rounds;
 use crate::site::Site;
 use bytes::Bytes;
@@ -20,7 +20,7 @@ use tokio::task::{JoinSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
 const PROBE_EVERY: Duration = Duration::from_millis(10);
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const VALUE: Bytes = Bytes::from_static(&[b'v'; 256]);
 
 struct Cluster {
@@ -60,13 +60,13 @@ pub(crate) fn etcd_api(arguments: &Arguments) -> Outcome<()> {
 fn start(arguments: &Arguments) -> Outcome<Vec<Cluster>> {
     let programs = [
         std::env::current_exe()?.with_file_name(SYSTEMS[0]),
-        brought(&arguments.peers_dir, SYSTEMS[1])?,
+        peer_file(&arguments.peers_dir, SYSTEMS[1])?,
     ];
     let start = |number: usize| {
         let (name, port) = (SYSTEMS[number], etcd::BASE_PORT + 20 * number as u16);
         let (members, endpoints) = etcd::start_program(
             &programs[number],
-            Processes::new(&arguments.dir, name)?,
+            Processes::new(&arguments.dir)?,
             port,
             &Site::default(),
         )?;
@@ -80,10 +80,11 @@ fn start(arguments: &Arguments) -> Outcome<Vec<Cluster>> {
 }
 
 impl Cluster {
-    /// Late writes must not disturb the next block.
+    /// Waits until the cluster is idle, so that delayed writes do not affect the next measurement.
+    /// Returns a meter for the cluster.
     fn settle(&self) -> Outcome<Meter> {
-        let meter = Meter::new(self.members.ids(), &self.members.directory)?;
-        meter.wait_until_still().map(|()| meter)
+        let meter = Meter::new(self.members.ids(), self.members.directory())?;
+        meter.wait_until_idle().map(|()| meter)
     }
 
     fn leader(&self) -> Outcome<usize> {
@@ -153,7 +154,7 @@ impl Cluster {
             };
             put().await?;
             sleep(Duration::from_secs(1)).await;
-            self.members.signal(leader, signal)?;
+            self.members.cluster.signal(leader as i32, signal)?;
             let (start, mut probes) = (Instant::now(), JoinSet::new());
             let patient = async {
                 loop {
@@ -172,7 +173,7 @@ impl Cluster {
                 }
             };
             Ok::<(Duration, Duration), _>(
-                timeout(PATIENCE, async { tokio::join!(eager, patient) }).await?,
+                timeout(TIMEOUT, async { tokio::join!(eager, patient) }).await?,
             )
         })?;
         rounds.add(
@@ -188,7 +189,7 @@ impl Cluster {
         self.restart(leader).map(drop)
     }
 
-    /// The time from the start until a linearizable read.
+    /// Restarts `member` and returns the time until it serves a linearizable read.
     fn restart(&mut self, member: usize) -> Outcome<Duration> {
         self.members.restart(member)?;
         let (start, read) = (Instant::now(), async || {
@@ -198,7 +199,7 @@ impl Cluster {
                 .await
         });
         block_on(async {
-            Ok(timeout(PATIENCE, async {
+            Ok(timeout(TIMEOUT, async {
                 while read().await.is_err() {
                     sleep(PROBE_EVERY).await;
                 }
@@ -253,7 +254,8 @@ impl Cluster {
     }
 }
 
-/// The times from the sending of a put to its event. One watch sees all clients.
+/// Measures the latency from sending a put to receiving its watch event. A single watch covers the
+/// keys of all clients.
 async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     let (key, watcher) = (
         Bytes::from(new_key()),

@@ -1,7 +1,7 @@
-//! etcd's own protocol: Put by gRPC, on HTTP/2 connections of the crate `h2`.
+//! A gRPC load generator for etcd's Put call, built on the `h2` crate.
 //!
-//! One thread on epoll, as many connections as the other clients use. What it costs beside the
-//! members is in the figures: it takes CPU time that they could use.
+//! It runs on one epoll thread and uses as many connections as the other load generators. It
+//! competes with the members for CPU time, so its own cost affects the results.
 
 use crate::commit::{CONNECTIONS_MAX, Plan};
 use crate::key_calls::block_on;
@@ -29,11 +29,11 @@ use tokio::task::spawn_local;
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
-/// Keys that one client writes in turn.
+/// The number of keys that each client cycles through.
 const KEYS: usize = 10_000;
 
-/// How long members may take to elect a leader.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The maximum time to wait for a leader election or for outstanding puts.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Failure = Box<dyn Error>;
 
@@ -53,17 +53,17 @@ pub(super) struct ResponseHeader {
     pub(super) revision: i64,
 }
 
-/// The needed fields of the response to a Put or a Status.
+/// The fields that the benchmark reads from a Put or Status response.
 #[derive(Message)]
 struct Response {
     #[prost(message, optional, tag = "1")]
     header: Option<ResponseHeader>,
-    /// Of a Status: the leader's id.
+    /// The leader's member ID. Only Status responses set it.
     #[prost(uint64, tag = "4")]
     leader: u64,
 }
 
-/// What all commits of a run share.
+/// The state shared by all client tasks of a run.
 struct Run {
     connections: Vec<SendRequest<Bytes>>,
     value: Bytes,
@@ -71,9 +71,10 @@ struct Run {
     latencies: RefCell<Latencies>,
 }
 
-/// Waits until one of the members leads.
+/// Blocks until one of the members is the leader. Fails if there is still no leader after
+/// `TIMEOUT`.
 pub(super) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         match block_on(leader(endpoints)) {
             Ok(_) => return Ok(()),
@@ -83,7 +84,7 @@ pub(super) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// Runs the plan against the member that leads.
+/// Runs `plan` against the etcd leader and returns the put latencies.
 pub(super) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Failure> {
     block_on(async {
         let connections = connect_to_leader(endpoints, plan).await?;
@@ -153,7 +154,7 @@ async fn open_loop(
         spawn_local(async move {
             let committed = run.commit(number % clients, number / clients, due).await;
             drop(run);
-            // A failure leaves the client taken, and is found below.
+            // A failed put leaks its permit, which makes the final wait below time out.
             match committed {
                 Ok(()) => drop(client),
                 Err(error) => {
@@ -163,7 +164,7 @@ async fn open_loop(
             }
         });
     }
-    let all = tokio::time::timeout(PATIENCE, free.acquire_many(clients as u32));
+    let all = tokio::time::timeout(TIMEOUT, free.acquire_many(clients as u32));
     let _all = all
         .await
         .map_err(|_| "etcd did not respond to every put")??;
@@ -171,7 +172,8 @@ async fn open_loop(
 }
 
 impl Run {
-    /// One Put, which counts from `start`.
+    /// Sends one Put and records its latency from `start`, unless `start` is outside the
+    /// measurement interval.
     async fn commit(&self, client: usize, number: usize, start: Instant) -> Result<(), Failure> {
         let connection = &self.connections[client % self.connections.len()];
         let put = PutRequest {
@@ -190,7 +192,7 @@ impl Run {
     }
 }
 
-/// The endpoint that leads.
+/// Returns the endpoint of the current leader.
 pub(super) async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
     for endpoint in endpoints {
         let status: Response = ask(&connect(endpoint).await?, STATUS, &()).await?;
@@ -210,13 +212,13 @@ pub(crate) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failur
     stream.set_nodelay(true)?;
     let (requests, connection) = h2::client::handshake(stream).await?;
     spawn_local(async move {
-        // Its end is every request's end, which tells it.
+        // A connection error also fails every request, so it is reported there.
         let _ = connection.await;
     });
     Ok(requests)
 }
 
-/// One request and its response.
+/// Makes a unary gRPC call to `path` and decodes the response.
 pub(crate) async fn ask<R: Message + Default>(
     connection: &SendRequest<Bytes>,
     path: &str,
@@ -231,7 +233,7 @@ pub(crate) async fn ask<R: Message + Default>(
         .body(())?;
     let mut connection = connection.clone().ready().await?;
     let (response, mut body) = connection.send_request(request, false)?;
-    // Each message has a byte that says it is not compressed, and its length.
+    // A gRPC frame starts with a compression flag and the message length.
     let mut framed = BytesMut::with_capacity(5 + message.encoded_len());
     framed.put_u8(0);
     framed.put_u32(u32::try_from(message.encoded_len())?);
@@ -252,7 +254,8 @@ pub(crate) async fn ask<R: Message + Default>(
     Ok(R::decode(answer.get(5..).unwrap_or_default())?)
 }
 
-/// gRPC tells its errors in the headers of a response without a body, else behind it.
+/// Returns an error if `headers` contain a nonzero gRPC status. The status is in the trailers, or
+/// in the headers if the response has no body.
 fn check(headers: &HeaderMap) -> Result<(), Failure> {
     match headers.get("grpc-status") {
         Some(status) if status != "0" => {
@@ -264,7 +267,7 @@ fn check(headers: &HeaderMap) -> Result<(), Failure> {
     }
 }
 
-/// Tokio's own timers know whole milliseconds only.
+/// A high-resolution timer based on timerfd. Tokio's timers have only millisecond resolution.
 struct Timer(AsyncFd<OwnedFd>);
 
 impl Timer {
@@ -290,7 +293,7 @@ impl Timer {
             it_value,
         };
         timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::empty(), &once)?;
-        // Set anew, it is not readable any more, so there is nothing to read off.
+        // Rearming the timer clears its expiration count, so the descriptor need not be read.
         self.0.readable().await?.clear_ready();
         Ok(())
     }

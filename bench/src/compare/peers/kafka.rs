@@ -1,28 +1,28 @@
-//! Three nodes of Kafka, each broker and controller.
+//! Starts three Kafka nodes, each of which is both a broker and a controller.
 
-use crate::processes::{Processes, brought};
+use crate::processes::{Processes, peer_file};
 use crate::site::Site;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Port of the first broker; its controller's is [`CONTROLLER_DISTANCE`] above.
+/// The client port of the first broker. Its controller port is higher by [`CONTROLLER_DISTANCE`].
 const BASE_PORT: u16 = 32_191;
 const CONTROLLER_DISTANCE: u16 = 10;
-/// The same for the port at which brokers replicate.
+/// The offset from a broker's client port to its replication port.
 const REPLICA_DISTANCE: u16 = 20;
 
 const NODES: u16 = 3;
 
-/// Three JVMs and everybody else share the machine's memory.
+/// The JVM heap limit. It is small because three JVMs share the machine with the other systems.
 const HEAP: &str = "-Xmx700m";
 
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 
-/// Runs a class that came with Kafka.
+/// Returns a `java` command that runs `class` from Kafka's jars.
 pub(super) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box<dyn Error>> {
-    let jars = brought(peers, "kafka")?;
+    let jars = peer_file(peers, "kafka")?;
     let mut command = Command::new("java");
     let logging = jars.join("log4j2.yaml");
     command.arg(heap).arg("-cp").arg(jars.join("*"));
@@ -31,13 +31,14 @@ pub(super) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box
     Ok(command)
 }
 
-/// Starts them. Returns where clients ask, HOST:PORT. They need half a minute.
+/// Starts the Kafka nodes, and returns their processes and client addresses (`HOST:PORT`). Startup
+/// takes about 30 seconds.
 pub(super) fn start(
     peers: &Path,
     parent: &Path,
     site: &Site,
 ) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
-    let mut processes = Processes::new(parent, "kafka")?;
+    let mut processes = Processes::new(parent)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
     let voters = (1..).zip(ports.clone()).map(|(id, port)| {
         let port = port + CONTROLLER_DISTANCE;
@@ -46,12 +47,12 @@ pub(super) fn start(
     let voters = voters.collect::<Vec<_>>().join(",");
     for (id, port) in (1..).zip(ports.clone()) {
         let data = site
-            .dir(id - 1, &processes.directory)
+            .dir(id - 1, processes.directory())
             .join(format!("node-{id}"));
         fs::create_dir(&data)?;
         let config = data.with_extension("properties");
         let replica = port + REPLICA_DISTANCE;
-        let distant = site.distant(replica)?;
+        let distant = site.peer_address(replica)?;
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
              listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{},\
@@ -74,7 +75,7 @@ pub(super) fn start(
         }
         let mut node = java(peers, HEAP, "kafka.Kafka")?;
         node.arg(&config);
-        processes.start(&format!("node-{id}"), node)?;
+        processes.start(node)?;
     }
     let servers = ports.map(|port| format!("127.0.0.1:{port}"));
     Ok((processes, servers.collect()))

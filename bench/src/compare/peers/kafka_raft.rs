@@ -1,7 +1,8 @@
-//! Kafka's raft alone: three of its test servers, whose leader appends at a rate and times itself.
+//! Measures Kafka's Raft layer alone, using three instances of its `TestRaftServer`.
 //!
-//! It takes no requests, so nobody else's client can ask it, and it tells whole milliseconds. Its
-//! latency has no client and no client's connection in it, which is to its advantage.
+//! That server accepts no client requests. The leader appends at a fixed rate and reports its own
+//! latency in whole milliseconds. The latency therefore excludes the client's round trip, which
+//! favours Kafka.
 
 use super::kafka::java;
 use crate::compare::{Arguments, Loop, Row};
@@ -12,10 +13,11 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-/// Records that its leader appends each second.
+/// The number of records that Kafka's leader appends per second.
 const RATE: f64 = 1000.0;
 
-/// `controller.quorum.append.linger.ms`: its default, and tuned.
+/// The values of `controller.quorum.append.linger.ms` to measure (the default and zero), with their
+/// display names.
 const LINGERS_MS: [(u32, &str); 2] = [
     (25, "kafka-raft (linger 25 ms)"),
     (0, "kafka-raft (linger 0)"),
@@ -24,23 +26,25 @@ const LINGERS_MS: [(u32, &str); 2] = [
 const NODES: u16 = 3;
 const BASE_PORT: u16 = 32_291;
 
-/// Java starts and compiles, the servers elect a leader, and its figures are of the last minute:
-/// before that the start would be in them.
+/// The warm-up time. Kafka's statistics cover the last minute, so a shorter wait would include JVM
+/// startup and the election.
 const WARM_UP: Duration = Duration::from_secs(65);
 
-/// It tells its figures every five seconds.
+/// The measurement time. It covers at least two of the reports that Kafka prints every five
+/// seconds.
 const MEASURED: Duration = Duration::from_secs(11);
 
-/// Its own figures.
+/// The throughput and latency that Kafka's test server reports about itself.
 #[derive(Debug, PartialEq)]
-struct Told {
+struct ReportedStats {
     bytes_per_s: f64,
     p75_ms: f64,
     p99_ms: f64,
     p999_ms: f64,
 }
 
-/// Measures it with each linger, in turn with `ours` at the same rate.
+/// Measures Kafka's Raft layer with each linger setting. Before each run, calls `ours` to measure
+/// Quorate at the same rate.
 pub(in crate::compare) fn kafka_raft(
     arguments: &Arguments,
     record_size: usize,
@@ -54,20 +58,20 @@ pub(in crate::compare) fn kafka_raft(
     Ok(rows)
 }
 
-/// Starts the servers, lets them work for a while, and takes down what the leader says.
+/// Runs the test servers with one linger setting and returns the leader's last reported statistics.
 fn measure(
     arguments: &Arguments,
     record_size: usize,
     (linger_ms, name): (u32, &str),
 ) -> Result<Row, Box<dyn Error>> {
-    let mut processes = Processes::new(&arguments.dir, "kafka-raft")?;
+    let mut processes = Processes::new(&arguments.dir)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
     let voters = (1..)
         .zip(ports.clone())
         .map(|(id, port)| format!("{id}@127.0.0.1:{port}"));
     let voters = voters.collect::<Vec<_>>().join(",");
     for (id, port) in (1..).zip(ports) {
-        let data = processes.directory.join(format!("node-{id}"));
+        let data = processes.directory().join(format!("node-{id}"));
         fs::create_dir(&data)?;
         let config = data.with_extension("properties");
         let text = format!(
@@ -83,18 +87,18 @@ fn measure(
         server.arg("--config").arg(&config);
         server.args(["--throughput", &RATE.to_string()]);
         server.args(["--record-size", &record_size.to_string()]);
-        // Any id of its own.
+        // The directory ID only needs to be unique.
         server.arg(format!("--replica-directory-id=AAAAAAAAAAAAAAAAAAAA{id}A"));
-        processes.start(&format!("node-{id}"), server)?;
+        processes.start(server)?;
     }
     thread::sleep(WARM_UP);
     let meter = Meter::new(processes.ids(), &arguments.dir)?;
     let before = meter.read()?;
     thread::sleep(MEASURED);
     let usage = meter.read()? - before;
-    let said = (1..=NODES).map(|id| fs::read_to_string(processes.log(&format!("node-{id}"))));
-    let said = said.collect::<Result<Vec<_>, _>>()?.concat();
-    let told = last_told(&said).ok_or_else(|| format!("{name} printed no figures: {said}"))?;
+    let output = String::from_iter((0..NODES).map(|index| processes.cluster.log(index.into())));
+    let stats =
+        last_stats(&output).ok_or_else(|| format!("{name} printed no figures: {output}"))?;
     let commits = RATE * MEASURED.as_secs_f64();
     let load = Loop::Open(RATE);
     Ok(Row {
@@ -103,13 +107,13 @@ fn measure(
         load: load.value(),
         record_size,
         p50_us: None,
-        p75_us: Some(told.p75_ms * 1e3),
+        p75_us: Some(stats.p75_ms * 1e3),
         p90_us: None,
-        p99_us: Some(told.p99_ms * 1e3),
-        p999_us: Some(told.p999_ms * 1e3),
+        p99_us: Some(stats.p99_ms * 1e3),
+        p999_us: Some(stats.p999_ms * 1e3),
         p9999_us: None,
         max_us: None,
-        commits_per_s: (told.bytes_per_s / record_size as f64).round(),
+        commits_per_s: (stats.bytes_per_s / record_size as f64).round(),
         servers_cpu_s_per_million: usage.servers_cpu_s / commits * 1e6,
         client_cpu_s_per_million: 0.0,
         disk_bytes_per_commit: usage.disk_bytes / commits,
@@ -117,10 +121,10 @@ fn measure(
     })
 }
 
-/// The last line such as "Throughput (bytes/second): 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0
-/// p999".
-fn last_told(said: &str) -> Option<Told> {
-    let line = said
+/// Parses the last statistics line of the server output, such as "Throughput (bytes/second):
+/// 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0 p999".
+fn last_stats(output: &str) -> Option<ReportedStats> {
+    let line = output
         .lines()
         .rev()
         .find(|line| line.contains("Throughput"))?;
@@ -129,7 +133,7 @@ fn last_told(said: &str) -> Option<Told> {
     let mut words = latencies
         .split([' ', ','])
         .filter_map(|word| word.parse().ok());
-    Some(Told {
+    Some(ReportedStats {
         bytes_per_s: bytes.parse().ok()?,
         p75_ms: words.next()?,
         p99_ms: words.next()?,
@@ -143,15 +147,15 @@ mod tests {
 
     #[test]
     fn the_last_figures_count() {
-        let said = "Throughput (bytes/second): 100.00, Latency (ms): 9.0 p75 9.0 p99 9.0 p999\n\
+        let output = "Throughput (bytes/second): 100.00, Latency (ms): 9.0 p75 9.0 p99 9.0 p999\n\
                     Throughput (bytes/second): 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0 p999";
-        let told = Told {
+        let stats = ReportedStats {
             bytes_per_s: 51_200.0,
             p75_ms: 2.0,
             p99_ms: 15.0,
             p999_ms: 58.0,
         };
-        assert_eq!(last_told(said), Some(told));
-        assert_eq!(last_told("nothing yet"), None);
+        assert_eq!(last_stats(output), Some(stats));
+        assert_eq!(last_stats("nothing yet"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The most used Kafka client, the same for Kafka and for us.
+//! A load generator built on librdkafka, used against both Kafka and Quorate.
 
 use crate::commit::Plan;
 use crate::failover::Commit;
@@ -15,13 +15,13 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long Kafka's nodes may take until they create a topic.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// The maximum time to keep retrying topic creation while Kafka starts.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Longest wait for one response.
+/// The maximum time to wait for one delivery report.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
-/// Passes on when each commit began that was delivered, and how it ended.
+/// A producer context that sends each record's start time and delivery error, if any, to a channel.
 struct Delivered(Sender<(Instant, Option<KafkaError>)>);
 
 impl ClientContext for Delivered {}
@@ -31,7 +31,7 @@ impl ProducerContext for Delivered {
 
     fn delivery(&self, result: &DeliveryResult<'_>, start: Box<Instant>) {
         let error = result.as_ref().err().map(|(error, _)| error.clone());
-        // Nobody listens any more when the run is over.
+        // The receiver is dropped when the run ends.
         let _ = self.0.send((*start, error));
     }
 }
@@ -42,7 +42,7 @@ fn config(servers: &[String]) -> ClientConfig {
     config
 }
 
-/// A record leaves at once. `acks` is `all` by default.
+/// Returns a producer configuration that sends records immediately. `acks` defaults to `all`.
 fn without_linger(servers: &[String]) -> ClientConfig {
     let mut config = config(servers);
     config.set("linger.ms", "0");
@@ -50,8 +50,8 @@ fn without_linger(servers: &[String]) -> ClientConfig {
     config
 }
 
-/// Creates a topic with one partition on three nodes, once they are up. `flush_messages` is its
-/// `flush.messages`, if not the default.
+/// Creates a topic with one partition and three replicas, retrying until the brokers are up.
+/// `flush_messages` overrides the topic's `flush.messages` setting.
 pub(super) fn create_topic(
     servers: &[String],
     name: &str,
@@ -63,7 +63,7 @@ pub(super) fn create_topic(
     if let Some(count) = flush_messages {
         topic = topic.set("flush.messages", count);
     }
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let created = admin.create_topics([&topic], &AdminOptions::new());
         let problem = match runtime.block_on(created) {
@@ -80,25 +80,26 @@ pub(super) fn create_topic(
     }
 }
 
-/// Runs the plan: a closed loop, whatever it says.
+/// Runs `plan` as a closed loop with `linger.ms=0`. The plan's rate is ignored.
 pub(super) fn run(
     servers: &[String],
     topic: &str,
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
     let mut config = without_linger(servers);
-    // Java's limit. Without one, each record leaves in a batch of its own as its predecessor ends.
+    // Use the Java client's limit. Without a limit, every record is sent in its own batch as soon
+    // as an earlier record completes.
     config.set("max.in.flight", "5");
     closed_loop(&config, topic, plan)
 }
 
-/// The same with all of librdkafka's defaults.
+/// Runs `plan` as a closed loop with librdkafka's default batching.
 pub(crate) fn batched(
     servers: &[String],
     topic: &str,
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
-    // The records that fill its queue at the start are not counted.
+    // Exclude the initial burst that fills librdkafka's queue.
     let plan = Plan {
         warm_up: Duration::from_millis(500),
         ..plan.clone()
@@ -112,17 +113,17 @@ fn closed_loop(
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
     let mut load = Load::new(config, topic, plan.record_size)?;
-    // Until then it looks for the servers and for the leader.
+    // The first record also pays for connecting and leader discovery, so it is not measured.
     load.send()?;
     load.delivered()?;
     let start = Instant::now() + plan.warm_up;
     let end = start + plan.duration;
     let mut latencies = Latencies::new();
     loop {
-        while load.under_way < plan.clients && Instant::now() < end {
+        while load.in_flight < plan.clients && Instant::now() < end {
             load.send()?;
         }
-        if load.under_way == 0 {
+        if load.in_flight == 0 {
             return Ok(latencies);
         }
         let begun = load.delivered()?;
@@ -132,7 +133,8 @@ fn closed_loop(
     }
 }
 
-/// A producer for a quorum, with these settings as KEY=VALUE.
+/// Returns a function that commits one record through librdkafka. `settings` are additional
+/// `KEY=VALUE` client settings.
 pub(crate) fn producer(servers: &[String], settings: &[String]) -> Result<Commit, Box<dyn Error>> {
     let mut config = without_linger(servers);
     for setting in settings {
@@ -153,7 +155,7 @@ struct Load<'a> {
     delivered: Receiver<(Instant, Option<KafkaError>)>,
     topic: &'a str,
     value: Vec<u8>,
-    under_way: usize,
+    in_flight: usize,
 }
 
 impl<'a> Load<'a> {
@@ -165,7 +167,7 @@ impl<'a> Load<'a> {
             delivered,
             topic,
             value: vec![b'v'; record_size],
-            under_way: 0,
+            in_flight: 0,
         })
     }
 
@@ -173,16 +175,16 @@ impl<'a> Load<'a> {
         let start = Box::new(Instant::now());
         let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, start);
         let sent = self.producer.send(record.partition(0).payload(&self.value));
-        self.under_way += 1;
+        self.in_flight += 1;
         sent.map_err(|(error, _)| error)
     }
 
-    /// Waits for a response. Returns when the commit began that it is for.
+    /// Waits for the next delivery report and returns the time at which its record was sent.
     fn delivered(&mut self) -> Result<Instant, Box<dyn Error>> {
         let response = self.delivered.recv_timeout(RESPONSE_TIMEOUT);
         let (begun, error) =
             response.map_err(|_| format!("no response for {RESPONSE_TIMEOUT:?}"))?;
-        self.under_way -= 1;
+        self.in_flight -= 1;
         error.map_or(Ok(begun), |error| Err(error.into()))
     }
 }

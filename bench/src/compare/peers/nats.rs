@@ -1,9 +1,9 @@
-//! Three servers of NATS JetStream that fsync every write, one stream with three replicas, and a
-//! client for it.
+//! A launcher and a minimal client for NATS JetStream. Three servers replicate one stream and fsync
+//! every write.
 
 use crate::commit::{CONNECTIONS_MAX, Plan};
 use crate::latency::Latencies;
-use crate::processes::{Processes, brought};
+use crate::processes::{Processes, peer_file};
 use crate::site::Site;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
@@ -15,10 +15,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-/// The ports for clients. A server has its port as its name.
+/// The client ports of the servers. Each server is named after its port.
 const PORTS: [u16; 3] = [32_422, 32_423, 32_424];
 const PEER_PORT_DISTANCE: u16 = 10;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -38,16 +38,18 @@ pub(super) fn start(
     site: &Site,
     stream: &Stream,
 ) -> Outcome<Processes> {
-    let program = brought(peers, "nats-server")?;
-    let mut processes = Processes::new(parent, "nats")?;
+    let program = peer_file(peers, "nats-server")?;
+    let mut processes = Processes::new(parent)?;
     let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
     let distant = PORTS
         .iter()
-        .map(|port| site.distant(port + PEER_PORT_DISTANCE));
+        .map(|port| site.peer_address(port + PEER_PORT_DISTANCE));
     let distant = distant.collect::<Result<Vec<_>, _>>()?;
     let routes = Vec::from_iter(distant.iter().map(|peer| format!("nats://{peer}")));
     for (index, port) in PORTS.into_iter().enumerate() {
-        let store = site.dir(index, &processes.directory).join(port.to_string());
+        let store = site
+            .dir(index, processes.directory())
+            .join(port.to_string());
         let config = store.with_extension("conf");
         fs::write(
             &config,
@@ -61,13 +63,13 @@ pub(super) fn start(
         )?;
         let mut command = Command::new(&program);
         command.arg("-c").arg(config);
-        processes.start(&port.to_string(), command)?;
+        processes.start(command)?;
     }
     leader(stream)?;
     Ok(processes)
 }
 
-/// The port of the stream's leader. The first call creates the stream.
+/// Returns the client port of the stream's leader, creating the stream if necessary.
 fn leader(stream: &Stream) -> Outcome<u16> {
     let create = || -> Outcome<u16> {
         let mut connection = Connection::open(PORTS[0], Duration::from_secs(2))?;
@@ -79,7 +81,7 @@ fn leader(stream: &Stream) -> Outcome<u16> {
             .ok_or_else(|| format!("NATS has no leader: {info}"))?
             .parse()?)
     };
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         match create() {
             Err(_) if Instant::now() < end => thread::sleep(Duration::from_millis(200)),
@@ -91,15 +93,15 @@ fn leader(stream: &Stream) -> Outcome<u16> {
 pub(super) struct Connection {
     input: BufReader<TcpStream>,
     output: BufWriter<TcpStream>,
-    /// The subject of its replies.
+    /// The subject prefix on which this connection receives replies.
     inbox: String,
 }
 
 impl Connection {
-    fn open(port: u16, patience: Duration) -> Outcome<Self> {
+    fn open(port: u16, timeout: Duration) -> Outcome<Self> {
         let stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         let inbox = format!("inbox{}", stream.local_addr()?.port());
         let mut output = BufWriter::with_capacity(64 << 10, stream.try_clone()?);
         write!(
@@ -159,7 +161,7 @@ impl Connection {
         }
     }
 
-    /// Reads one message. Returns its client and its text if it is a reply.
+    /// Reads one protocol message. If it is a reply, returns the client index and the payload.
     fn next_reply(&mut self) -> Outcome<Option<(usize, String)>> {
         let line = self.line()?;
         let mut words = line.trim_end().split([' ', '.']);
@@ -173,7 +175,7 @@ impl Connection {
     }
 }
 
-/// The messages of the clients in a closed loop.
+/// A workload that defines what each client publishes in a closed loop.
 pub(super) trait Messages {
     fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()>;
 
@@ -182,7 +184,7 @@ pub(super) trait Messages {
     }
 }
 
-/// Appends this value to [`LOG`].
+/// A workload that repeatedly appends one value to [`LOG`].
 struct Appends(Vec<u8>);
 
 impl Messages for Appends {
@@ -191,7 +193,7 @@ impl Messages for Appends {
     }
 }
 
-/// Runs a closed loop at the leader of [`LOG`].
+/// Runs a closed-loop append load against the leader of [`LOG`].
 pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
     let mut appends = Appends(vec![b'v'; plan.record_size]);
     closed_loop(&mut connect_to_leader(&LOG, plan)?, plan, &mut appends)
@@ -200,7 +202,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
 pub(super) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Connection>> {
     let (port, count) = (leader(stream)?, plan.clients.min(CONNECTIONS_MAX));
     (0..count)
-        .map(|_| Connection::open(port, PATIENCE))
+        .map(|_| Connection::open(port, TIMEOUT))
         .collect()
 }
 
@@ -224,7 +226,7 @@ pub(super) fn closed_loop(
             .iter()
             .map(|one| PollFd::new(one.input.get_ref(), PollFlags::IN))
             .collect();
-        if poll(&mut sockets, Some(&Timespec::try_from(PATIENCE)?))? == 0 {
+        if poll(&mut sockets, Some(&Timespec::try_from(TIMEOUT)?))? == 0 {
             return Err("NATS does not respond".into());
         }
         let ready: Vec<_> = sockets

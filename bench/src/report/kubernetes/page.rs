@@ -6,12 +6,12 @@ use crate::kubernetes::arguments::{ETCD_SETTINGS, System};
 use crate::kubernetes::figures::{Figures, LATE_MS, shown};
 use crate::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
 use crate::report::origin::{Origin, command};
-use crate::report::plot::{self, Words};
+use crate::report::plot::{self, Labels};
 use crate::report::{Report, table};
 
 const TEMPLATE: &str = include_str!("page.txt");
 
-/// Each part with its rows. A part that was never measured has none.
+/// The parts of the report with their result rows, which are empty for unmeasured parts.
 type Parts = [(Part, Vec<Figures>)];
 
 pub(super) fn write(report: &Report<'_>, parts: &Parts, origins: &[Origin]) -> Outcome<String> {
@@ -83,7 +83,7 @@ fn largest(parts: &Parts) -> String {
     text
 }
 
-/// Why a search has stopped at this step.
+/// Describes why the search for the largest cluster stopped at the step `last`.
 fn ending(last: &Figures) -> String {
     let (nodes, p99) = (last.nodes, shown(last.write_p99_ms));
     let reason = match &last.failure {
@@ -112,13 +112,13 @@ fn steps(report: &Report<'_>, parts: &Parts) -> Outcome<String> {
             points.collect(),
         )
     });
-    let words = Words {
+    let words = Labels {
         caption: "Writes, by the size of the cluster",
         x: "nodes",
         y: "p99, ms",
     };
     plot::lines(
-        &report.beside("search", "svg"),
+        &report.file_path("search", "svg"),
         &words,
         &Vec::from_iter(lines),
     )?;
@@ -134,7 +134,8 @@ fn steps(report: &Report<'_>, parts: &Parts) -> Outcome<String> {
     Ok(format!("![p99 of writes by nodes]({picture})\n{links}\n"))
 }
 
-/// A table with a column for each run of these parts, their failures, and their plots.
+/// Renders a table with one column per run of the `wanted` parts, followed by failure notes and
+/// plots.
 fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
     let (mut columns, mut cells) = (vec!["figure".to_owned()], Vec::new());
     let (mut notes, mut plots) = (String::new(), String::new());
@@ -157,7 +158,7 @@ fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
             );
         }
         let course = part.name_with(system);
-        if report.beside(&course, "svg").exists() {
+        if report.file_path(&course, "svg").exists() {
             let [svg, csv] = ["svg", "csv"].map(|extension| report.name(&course, extension));
             plots += &format!("\n[{name}]({csv}):\n\n![{name}, over time]({svg})\n");
         }
@@ -175,7 +176,8 @@ fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
     text + &plots
 }
 
-/// The model's own numbers, for Kubernetes' supported limit and for twenty times that.
+/// Renders the model's calculated load for 5,000 nodes (Kubernetes' supported limit) and 100,000
+/// nodes.
 fn on_paper() -> String {
     let loads = [(5000, 3), (100_000, 10)].map(|(nodes, api_servers)| Load {
         model: Model {
@@ -222,7 +224,8 @@ fn on_paper() -> String {
     .concat()
 }
 
-/// Parts that were measured together share a paragraph.
+/// Describes when and where the parts were measured, merging consecutive parts with the same
+/// description.
 fn origin_lines(origins: &[Origin]) -> String {
     let groups = origins.chunk_by(|one, next| one.to_string() == next.to_string());
     let line = |group: &[Origin]| {

@@ -1,8 +1,8 @@
-//! The sections about other systems: tables, plots, and the cells in which another one is faster.
+//! The report sections that compare Quorate with other systems.
 
 use super::overview::SYSTEMS;
 use super::{Figures, Part, Written};
-use crate::report::plot::{self, Series, Words, series};
+use crate::report::plot::{self, Labels, Series, series};
 use crate::report::{Report, number, table, words};
 use serde_json::Value;
 use std::fmt::Write as _;
@@ -27,7 +27,7 @@ pub(super) const COLUMNS: &[&str] = &[
     "disk_flushes_per_commit",
 ];
 
-/// The loads and the record size of the table. The CSV file has all.
+/// The numbers of commits in flight that the table shows. The CSV file has all loads.
 const LOADS: [f64; 3] = [1.0, 16.0, 256.0];
 const RECORD_SIZE: u64 = 256;
 
@@ -107,7 +107,7 @@ fn load_plots(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written 
         .collect();
     out.push('\n');
     for (key, what) in [("p50_us", "median"), ("p99_us", "99th percentile")] {
-        let words = Words {
+        let words = Labels {
             caption: &format!("latency by load, {what}, 256 bytes"),
             x: "commits per second",
             y: "microseconds",
@@ -116,7 +116,7 @@ fn load_plots(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written 
         let lines = series(&small, "name", "commits_per_s", key);
         draw(out, report, &file, &words, &lines)?;
     }
-    let words = Words {
+    let words = Labels {
         caption: "latency by percentile, one client, 256 bytes",
         x: "one commit in so many takes longer",
         y: "microseconds",
@@ -143,21 +143,21 @@ fn draw(
     out: &mut String,
     report: &Report<'_>,
     file: &str,
-    words: &Words<'_>,
+    words: &Labels<'_>,
     lines: &[Series],
 ) -> Written {
-    plot::lines(&report.beside(file, "svg"), words, lines)?;
+    plot::lines(&report.file_path(file, "svg"), words, lines)?;
     writeln!(out, "![{}]({})", words.caption, report.name(file, "svg"))?;
     Ok(())
 }
 
-/// Whether it is no other system: our voters, with any client, echo and the floor.
+/// Returns whether `row` measures Quorate or one of the baselines (`echo` and `floor`).
 fn is_ours(row: &Value) -> bool {
     let name = words(row, "name");
     name.starts_with("quorate") || name == "echo" || name == "floor"
 }
 
-/// All cells in which another system has a better figure.
+/// Lists every load and percentile at which another system has lower latency than Quorate.
 fn faster(out: &mut String, rows: &[Value]) -> Written {
     writeln!(out, "\n### Where another system is faster\n")?;
     let is_same = |a: &Value, b: &Value| {
@@ -166,7 +166,7 @@ fn faster(out: &mut String, rows: &[Value]) -> Written {
     };
     let percentiles = [("p50", "p50_us"), ("p99", "p99_us"), ("p99.9", "p999_us")];
     let mut is_empty = true;
-    // Kafka's raft server has further rows of Quorate beside it.
+    // The `kafka-raft` comparison adds more Quorate rows for the same load, so use only the first.
     let is_first = |row: &&Value| {
         rows.iter()
             .find(|one| one["name"] == "quorate" && is_same(one, row))

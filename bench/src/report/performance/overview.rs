@@ -1,4 +1,5 @@
-//! The first page: Quorate beside other systems and the floor, for a reader who chooses a system.
+//! The front page of the reports, which compares Quorate with other systems and the hardware
+//! baseline.
 
 use super::{Figures, Part, volumes};
 use crate::latency::median;
@@ -7,7 +8,8 @@ use crate::report::{Report, plot, table, words};
 use serde_json::Value;
 use std::error::Error;
 
-/// The name on the page, the contestant, and the contestant for many small records.
+/// The systems on the front page, as (display name, name in the results, name in the small-record
+/// throughput results).
 pub(super) const SYSTEMS: [(&str, &str, &str); 6] = [
     ("floor: no protocol", "floor", "floor"),
     ("Quorate", "quorate", "quorate"),
@@ -39,7 +41,7 @@ const COLUMNS: [&str; 7] = [
     "p99 ms",
 ];
 
-/// The columns in the picture.
+/// The indexes of the [`COLUMNS`] that appear in the bar chart.
 const DRAWN: [usize; 3] = [1, 3, 5];
 
 /// Draws the picture and returns the page.
@@ -75,7 +77,7 @@ pub(super) fn write(
     }
     let panels = DRAWN.map(|column| (COLUMNS[column], rows.map(|row| row[column - 1]).to_vec()));
     let names = SYSTEMS.map(|system| system.0);
-    plot::bars(&report.beside("overview", "svg"), &names, &panels)?;
+    plot::bars(&report.file_path("overview", "svg"), &names, &panels)?;
     let pairs = std::iter::zip(rounds("commit", "p50_us"), rounds(floor, "p50_us"));
     let way = figures
         .of(Part::Floor)
@@ -109,7 +111,7 @@ fn figures_of(rows: &[Value], (_, name, for_small): (&str, &str, &str)) -> [Opti
     ]
 }
 
-/// One paragraph, unless some parts were measured at another time.
+/// Describes when and where the parts were measured, with one paragraph per measurement session.
 fn origin(origins: &[Origin]) -> String {
     let runs = origins.chunk_by(|one, next| one.to_string() == next.to_string());
     let paragraphs = runs.map(|run| {

@@ -1,16 +1,16 @@
-//! The page about pipelined Fetch: latency by load and round trip, beside the baseline pull.
+//! The page that compares pipelined Fetch with one Fetch at a time, by load and round-trip time.
 
-use crate::report::plot::{self, Series, Words, distinct};
+use crate::report::plot::{self, Labels, Series, distinct};
 use crate::report::{Report, number, table};
 use serde_json::Value;
 use std::error::Error;
 use std::fmt::Write as _;
 
-/// One Fetch at a time, as in Kafka.
+/// The setting that allows only one outstanding Fetch, as in Kafka.
 const BASELINE_PULL: &str = "fetch.pipeline.depth=1";
 const FIXED_DEPTH: &str = "fetch.pipeline.depth=4";
 
-/// Beside the defaults, each with its name on the page.
+/// The settings compared with the defaults, each with its display name.
 const OTHERS: [(&str, &str); 3] = [
     (BASELINE_PULL, "baseline pull"),
     (FIXED_DEPTH, "depth 4"),
@@ -27,7 +27,7 @@ pub(super) fn measure(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     report.measure(&arguments)
 }
 
-/// The rows of one round trip.
+/// The result rows for one network round-trip time.
 struct Distance<'a>(Vec<&'a Value>);
 
 impl Distance<'_> {
@@ -36,7 +36,8 @@ impl Distance<'_> {
         rows.filter(move |row| row["setting"] == setting)
     }
 
-    /// The lowest and the highest ratio of p50, at fixed rates or for one client.
+    /// Formats the range of p50 ratios for `setting`, over the fixed-rate rows if `has_rate` is set
+    /// and the single-client rows otherwise.
     fn range(&self, setting: &str, has_rate: bool) -> String {
         let rows = (self.of(setting)).filter(|row| row["rate"].is_number() == has_rate);
         let mut ratios: Vec<f64> = rows.filter_map(|row| row["p50_ratio"].as_f64()).collect();
@@ -94,12 +95,16 @@ pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Result<String, Box<d
             distance.range("control", true),
         ]);
         let picture = format!("pipeline-{ms}ms");
-        let words = Words {
+        let words = Labels {
             caption: &format!("latency by load, with a round trip of {ms} ms"),
             x: "commits per second",
             y: "microseconds",
         };
-        plot::lines(&report.beside(&picture, "svg"), &words, &distance.lines())?;
+        plot::lines(
+            &report.file_path(&picture, "svg"),
+            &words,
+            &distance.lines(),
+        )?;
         writeln!(
             sections,
             "## Round trip of {ms} ms\n\n![{}]({})\n\n{}",

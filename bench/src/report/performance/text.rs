@@ -1,7 +1,7 @@
 //! The page of the performance report.
 
 use super::{Figures, Part, Written, compared, costs};
-use crate::report::plot::{self, Words, distinct};
+use crate::report::plot::{self, Labels, distinct};
 use crate::report::{Report, number, table, words};
 use serde_json::Value;
 use std::error::Error;
@@ -144,12 +144,17 @@ fn timeline(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written {
     let events: Vec<(f64, String)> = events
         .filter_map(|row| Some((seconds(row)?, row["event"].as_str()?.to_owned())))
         .collect();
-    let words = Words {
+    let words = Labels {
         caption: "slowest commit of every 20 ms, one client, 4 KiB",
         x: "seconds",
         y: "microseconds",
     };
-    plot::timeline(&report.beside("timeline", "svg"), &words, &points, &events)?;
+    plot::timeline(
+        &report.file_path("timeline", "svg"),
+        &words,
+        &points,
+        &events,
+    )?;
     writeln!(
         out,
         "\nSegment rolls and leader changes over time. The first commit of a new leader counts \
@@ -186,7 +191,7 @@ fn flames(out: &mut String, report: &Report<'_>) -> Written {
     let roles = ["leader", "follower"];
     let mut drawn = roles
         .iter()
-        .filter(|role| report.beside(role, "svg").exists())
+        .filter(|role| report.file_path(role, "svg").exists())
         .peekable();
     if drawn.peek().is_some() {
         writeln!(out, "\n## Flamegraphs\n")?;

@@ -1,10 +1,10 @@
-//! The tables of the first page about volumes, and about librdkafka's batches.
+//! The front-page tables for modelled volumes and for librdkafka's default batching.
 
 use crate::report::{Report, number, plot, table};
 use serde_json::Value;
 use std::error::Error;
 
-/// Of the CSV files.
+/// The columns of the CSV files for the `volumes` and `batches` parts.
 pub(super) const COLUMNS: &[&str] = &[
     "system",
     "load",
@@ -26,7 +26,7 @@ const KEYS: [&str; 6] = [
     "kafka-unflushed",
 ];
 
-/// The title of a column, its load, its figure, and its digits after the point.
+/// The table columns, as (heading, load, JSON field, decimals).
 const SHOWN: [(&str, &str, &str, usize); 7] = [
     ("one client: p50 us", "lone", "p50_us", 0),
     ("p99 us", "lone", "p99_us", 0),
@@ -37,7 +37,7 @@ const SHOWN: [(&str, &str, &str, usize); 7] = [
     ("traffic", "large", "traffic", 2),
 ];
 
-/// The columns in the picture.
+/// The indexes of the [`SHOWN`] columns that appear in the bar chart.
 const DRAWN: [usize; 3] = [0, 3, 4];
 
 fn measure(report: &Report<'_>, more: &[&str]) -> Result<Value, Box<dyn Error>> {
@@ -57,7 +57,7 @@ pub(super) fn measure_modelled(report: &Report<'_>) -> Result<Value, Box<dyn Err
     measure(report, &["--systems", &KEYS.join(","), loads])
 }
 
-/// On the one disk of this machine.
+/// Measures librdkafka's default batching with all nodes on the local disk.
 pub(super) fn measure_batches(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     let dirs = format!("--volume={0},{0},{0}", report.arguments.dir.display());
     let systems = "--systems=kafka,kafka-unflushed,quorate";
@@ -89,7 +89,7 @@ pub(super) fn modelled(
         let figures = KEYS.map(|system| row_of(rows, system, load)[key].as_f64());
         (title, figures.to_vec())
     });
-    plot::bars(&report.beside("volumes", "svg"), &names, &panels)?;
+    plot::bars(&report.file_path("volumes", "svg"), &names, &panels)?;
     Ok(text)
 }
 

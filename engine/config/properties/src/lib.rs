@@ -1,59 +1,62 @@
-//! Java's `.properties` text: the form of configuration files and of meta.properties.
+//! A parser and writer for Java's `.properties` format, which is used by configuration files and
+//! `meta.properties`.
 //!
-//! Reads what `java.util.Properties.load` reads (comments, continued lines, `=`, `:` or white space
-//! between key and value, escapes) and writes what `store` writes. Two differences, both on
-//! purpose: the text is UTF-8, and a key that stands there twice is an error, since with Java's
-//! "the last one wins" an operator reads one line and the node obeys another. It knows nothing of
-//! which keys exist.
+//! The parser accepts the syntax of `java.util.Properties.load`: comments, line continuations,
+//! escapes, and `=`, `:` or whitespace as the separator. The writer matches `store`. The crate does
+//! not know which keys exist.
+//!
+//! There are two deliberate differences from Java. The text is UTF-8, and a duplicate key is an
+//! error, because with "last one wins" an operator could read one line while the node uses another.
 #![forbid(unsafe_code)]
 
-mod as_typed;
+mod normalize;
 
-pub use as_typed::{text_of, with_home};
+pub use normalize::{text_of, with_home};
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// One `key = value` with the line on which it begins.
+/// A key-value pair from a properties file, with its line number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
-    /// The key, escapes resolved.
+    /// The property's key, with escape sequences decoded.
     pub key: String,
-    /// The value, escapes resolved. White space at its end is kept, as Java does.
+    /// The property's value, with escape sequences decoded. Trailing whitespace is preserved, as in
+    /// Java.
     pub value: String,
-    /// Line of the key, from 1.
+    /// The 1-based number of the line on which the property starts.
     pub line: usize,
 }
 
-/// Why a text is not a properties text.
+/// A syntax error in a properties file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PropertiesError {
-    /// `\u` without four hexadecimal digits, or half of a surrogate pair.
+    /// A `\u` escape lacks four hexadecimal digits or is an unpaired surrogate.
     #[error("\\u needs four hexadecimal digits of a Unicode character")]
     BadUnicodeEscape {
-        /// Where the entry begins.
+        /// The line on which the invalid property starts.
         line: usize,
     },
     /// A line with a value but no key.
     #[error("the line has a value but no key")]
     EmptyKey {
-        /// Where.
+        /// The number of the line that has no key.
         line: usize,
     },
-    /// The same key again.
+    /// A key is defined more than once.
     #[error("{key} is already set on line {first_line}. Remove one of the lines")]
     DuplicateKey {
-        /// Which.
+        /// The duplicated key.
         key: String,
-        /// The earlier one.
+        /// The line of the key's earlier definition.
         first_line: usize,
-        /// The later one.
+        /// The line of the key's repeated definition.
         line: usize,
     },
 }
 
 impl PropertiesError {
-    /// The line on which the fault is, from 1.
+    /// Returns the 1-based line number of the error.
     #[must_use]
     pub fn line(&self) -> usize {
         match self {
@@ -64,15 +67,16 @@ impl PropertiesError {
     }
 }
 
-/// All entries of `text`, in the order in which they stand there.
+/// Parses all properties in `text`, in file order.
 ///
 /// # Errors
-/// The first fault, with its line. Any text gets a response; nothing panics.
+/// Returns the first syntax error. No input causes a panic.
 pub fn parse(text: &str) -> Result<Vec<Property>, PropertiesError> {
     entries(text).collect()
 }
 
-/// Each entry of `text`, or its fault. The entries behind a fault follow it.
+/// Returns an iterator over the properties and syntax errors in `text`. Parsing continues after an
+/// error.
 pub fn entries(text: &str) -> impl Iterator<Item = Result<Property, PropertiesError>> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     logical_lines(text).into_iter().map(move |(line, logical)| {
@@ -89,7 +93,8 @@ pub fn entries(text: &str) -> impl Iterator<Item = Result<Property, PropertiesEr
     })
 }
 
-/// `entries` as text that [`parse`] and Java read back, one a line, after `comments`.
+/// Serializes `comments` and then `entries`, one per line, in a form that both [`parse`] and Java
+/// can read.
 #[must_use]
 pub fn write(comments: &[&str], entries: &[(&str, &str)]) -> String {
     let mut text = String::new();
@@ -107,7 +112,8 @@ pub fn write(comments: &[&str], entries: &[(&str, &str)]) -> String {
     text
 }
 
-/// Lines with their continuations joined, blank lines and comments left out.
+/// Splits `text` into numbered logical lines, joining continuations and skipping blank lines and
+/// comments.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = Vec::new();
@@ -131,7 +137,8 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
     lines
 }
 
-/// The line without its last backslash, if that backslash continues it (is not itself escaped).
+/// Strips the line continuation backslash. Returns `None` if the line does not end with an
+/// unescaped backslash.
 fn without_continuation(content: &str) -> Option<&str> {
     let backslashes = content.len() - content.trim_end_matches('\\').len();
     (backslashes % 2 == 1).then(|| &content[..content.len() - 1])
@@ -141,8 +148,8 @@ fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
-/// Splits at the first separator that is not escaped: white space, or one `=` or `:` with white
-/// space around it.
+/// Splits a logical line into key and value at the first unescaped separator, which is whitespace,
+/// or `=` or `:` with optional surrounding whitespace.
 fn parse_entry(line: usize, logical: &str) -> Result<Property, PropertiesError> {
     let key_end = key_end(logical);
     let rest = logical[key_end..].trim_start_matches(is_blank);
@@ -192,8 +199,8 @@ fn unescape(line: usize, raw: &str) -> Result<String, PropertiesError> {
     Ok(text)
 }
 
-/// The character of four hex digits (or `hhhh\uhhhh` for a surrogate pair) at the start of `text`,
-/// and what follows it.
+/// Decodes the four hex digits (or `hhhh\uhhhh` for a surrogate pair) at the start of `text`.
+/// Returns the character and the remaining text.
 fn unicode_escape(text: &str) -> Option<(char, &str)> {
     let (unit, rest) = hex_unit(text)?;
     if let Some(c) = char::from_u32(unit) {
@@ -213,7 +220,8 @@ fn hex_unit(text: &str) -> Option<(u32, &str)> {
     Some((u32::from_str_radix(digits, 16).ok()?, &text[4..]))
 }
 
-/// Escapes as `java.util.Properties.store`: in keys every space, in values only a leading one.
+/// Escapes `text` like `java.util.Properties.store`. All spaces are escaped in keys, but only a
+/// leading space in values.
 fn escape(text: &str, is_key: bool, out: &mut String) {
     for (at, c) in text.char_indices() {
         match c {

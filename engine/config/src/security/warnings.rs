@@ -1,4 +1,4 @@
-//! Warns of security settings that leave a node more open than they seem to.
+//! Warnings about settings that leave a node less secure than they suggest.
 
 use super::split;
 use crate::keys;
@@ -9,24 +9,25 @@ use quorate_wire::ListenerKind;
 
 const MAP: &str = "Check listener.security.protocol.map";
 
-/// All warnings about the security of a node.
+/// Returns all warnings about a node's security settings.
 pub(crate) fn warnings(values: &Values, settings: &NodeSettings) -> Vec<String> {
     [without_effect, of_open_listeners]
         .map(|find| find(values, settings))
         .concat()
 }
 
-/// Whether a listener of this protocol reads the key. `is_own`: the key is for it alone.
+/// Returns whether a listener with `protocol` uses `key`. `is_own` is true if the key was set
+/// specifically for that listener.
 fn is_read(key: &str, protocol: Protocol, is_own: bool) -> bool {
     match key {
-        // As in Kafka.
+        // As in Kafka, the global key does not apply to SASL_SSL listeners.
         "ssl.client.auth" if !is_own => protocol == Protocol::Ssl,
         _ if key.starts_with("ssl.") => protocol.is_encrypted(),
         _ => protocol.has_login(),
     }
 }
 
-/// A warning for each setting that promises a guard, and has no effect.
+/// Returns a warning for each security setting that has no effect.
 fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
     let file = values.path().display();
     let mut warnings = Vec::new();
@@ -34,7 +35,7 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
         warnings.push(format!("{file}:{line}: {key} has no effect: {why}"));
     };
     let all = &settings.listeners;
-    for (key, entry) in &values.of_listeners {
+    for (key, entry) in &values.per_listener {
         let (name, key) = split(key);
         let mut named = all.iter().filter(|one| one.name.eq_ignore_ascii_case(name));
         if named.clone().next().is_none() {
@@ -75,7 +76,7 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
         with_logins.map(|one| format!("listener.name.{}.ssl.client.auth", one.name.to_lowercase()));
     if let Some(entry) = asks.filter(|entry| entry.value != "none")
         && all.iter().any(|one| one.protocol == Protocol::Ssl)
-        && let Some(own) = own_keys.find(|own| !values.of_listeners.contains_key(own))
+        && let Some(own) = own_keys.find(|own| !values.per_listener.contains_key(own))
     {
         warn(entry, &format!("a listener with logins needs {own}"));
     }
@@ -91,7 +92,7 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
     warnings
 }
 
-/// A warning for each listener that is open beside guarded ones.
+/// Returns warnings about listeners that are left unsecured while others are secured.
 fn of_open_listeners(values: &Values, settings: &NodeSettings) -> Vec<String> {
     let (file, all) = (values.path().display(), &settings.listeners);
     let mut warnings = Vec::new();

@@ -1,6 +1,6 @@
-//! The calls of a node that administer and watch its quorum.
+//! The `Node` methods for administering and monitoring the quorum.
 
-use super::contact::Contact;
+use super::call_runner::CallRunner;
 use super::node::Node;
 use crate::link::STOPPED_BY_PROGRAM;
 use quorate_client::{Client, ClientError, ClientOptions, ReassignmentWatch};
@@ -11,39 +11,41 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Open calls that change the leader or the voters. As many again are left for the metrics.
+/// Maximum number of concurrent leadership or voter changes. Metrics calls have twice this limit,
+/// so changes cannot block them.
 const CHANGES_MAX: usize = 32;
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// New voters may have to load a snapshot first.
+/// Timeout for a voter change, long enough for new voters to load a snapshot.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// A node that has just started needs this time to reach the leader.
+/// How long a rejected voter change is retried, so that a newly started node can reach the leader.
 const JOIN_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl<S: StateMachine> Node<S> {
-    /// Makes `version` the quorum's active version. Snapshots then use it, and proposals that
-    /// [need](Self::propose_with_version) it are taken. No older program can run a node afterwards,
-    /// so an observer with one stops.
+    /// Raises the quorum's active state machine version. Snapshots then use `version`, and
+    /// proposals that [require it](Self::propose_with_version) are accepted. Older application
+    /// versions can no longer run a node, so an outdated observer stops.
     ///
-    /// It succeeds at once if the quorum has this version or a later one.
+    /// Succeeds immediately if the active version is already at least `version`.
     ///
     /// # Errors
-    /// [`Error::NotCommitted`] names a voter that runs an older version or is down. After
-    /// [`Error::Unknown`], call it again.
+    /// [`Error::NotCommitted`] identifies a voter that is outdated or down. Retry after
+    /// [`Error::Unknown`].
     pub fn raise_version(&self, version: u16) -> Pending<()> {
         self.send(self.handle.calls.raise_version::<S>(version))
     }
 
-    /// Has all nodes take a snapshot and compare it. Returns its end once this node has stored it.
+    /// Triggers a snapshot on all nodes, which then compare their states. Returns the snapshot's
+    /// end offset once this node has stored it.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if no snapshot has begun after 10 s, or if it has failed.
-    /// [`Error::Invalid`] for a state without snapshots, such as a compacted one.
+    /// [`Error::Unavailable`] if the snapshot fails or has not started after 10 s.
+    /// [`Error::Invalid`] for a state machine without snapshots, such as a compacted one.
     pub fn snapshot_now(&self) -> Pending<u64> {
         self.send(self.handle.calls.snapshot::<S>())
     }
 
-    /// The health of all voters and observers, this node included, as the leader sees it.
+    /// Returns the leader's view of the health of all voters and observers, including this node.
     ///
     /// # Errors
     /// [`Error::Unavailable`] if no leader responds in 10 s.
@@ -51,26 +53,27 @@ impl<S: StateMachine> Node<S> {
         self.send(self.handle.calls.peers())
     }
 
-    /// Moves the leadership to the voter `id`. Returns when this node's status names it.
+    /// Transfers leadership to voter `id`. Completes when this node's status shows the new leader.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if that is no voter. [`Error::Unavailable`] if it does not lead after
-    /// 10 s, for example because it is down or behind.
+    /// [`Error::Invalid`] if `id` is not a voter. [`Error::Unavailable`] if it is not the leader
+    /// after 10 s, for example because it is down or lagging.
     pub fn transfer_leadership(&self, id: i32) -> Pending<()> {
-        self.run(CHANGES_MAX, Error::Stopped, async move |contact| {
+        self.run(CHANGES_MAX, Error::Stopped, async move |runner| {
             let mut cause = "it has not won the election".to_owned();
-            let result = timeout(TIMEOUT, transfer(contact, id, &mut cause)).await;
+            let result = timeout(TIMEOUT, transfer(runner, id, &mut cause)).await;
             let failed = || format!("voter {id} does not lead after {TIMEOUT:?}: {cause}");
             result.unwrap_or_else(|_| Err(Error::Unavailable(failed())))
         })
     }
 
-    /// Makes exactly these nodes the voters, one safe step at a time. Each of them must be a voter
-    /// already, or run as an observer. Returns when this node's status names them.
+    /// Changes the voter set to `voters`, one safe step at a time. Each must already be a voter or
+    /// a running observer. Completes when this node's status shows the new set.
     ///
     /// # Errors
-    /// [`Error::NotCommitted`] with the leader's reason. [`Error::Unknown`] after 60 s: the leader
-    /// goes on, and you can call this again to wait. Also `Unknown` if another change replaces it.
+    /// [`Error::NotCommitted`] if the leader rejects the change. [`Error::Unknown`] if another
+    /// change supersedes it, or after 60 s. After a timeout the change continues, and you can call
+    /// this again to keep waiting.
     pub fn change_voters(&self, voters: &[i32]) -> Pending<()> {
         let mut voters = voters.to_vec();
         voters.sort_unstable();
@@ -78,8 +81,8 @@ impl<S: StateMachine> Node<S> {
             let text = format!("the voters are {voters:?}. Name at least one, and each only once");
             return Promise::ended(Err(Error::Invalid(text)));
         }
-        self.run(CHANGES_MAX, Error::Unknown, async move |contact| {
-            let result = timeout(CHANGE_TIMEOUT, reassign(contact, &voters)).await;
+        self.run(CHANGES_MAX, Error::Unknown, async move |runner| {
+            let result = timeout(CHANGE_TIMEOUT, reassign(runner, &voters)).await;
             let late = || {
                 format!(
                     "the voters are not {voters:?} after {CHANGE_TIMEOUT:?}. The leader goes on \
@@ -90,48 +93,50 @@ impl<S: StateMachine> Node<S> {
         })
     }
 
-    /// The metrics of this node in Prometheus' text format, for the program's own endpoint. They
-    /// are those of `/metrics` in docs/monitoring.md, and need neither a listener nor a leader.
+    /// Returns this node's metrics in the Prometheus text format, for the application to serve.
+    /// They match the admin listener's `/metrics` page, and require neither a listener nor a
+    /// leader.
     ///
     /// # Errors
-    /// [`Error::Stopped`]
+    /// [`Error::Stopped`] if the node has stopped.
     pub fn metrics(&self) -> Pending<String> {
-        self.run(2 * CHANGES_MAX, Error::Stopped, async |contact| {
-            let pages = contact.link.pages.get().and_then(Weak::upgrade);
+        self.run(2 * CHANGES_MAX, Error::Stopped, async |runner| {
+            let pages = runner.link.pages.get().and_then(Weak::upgrade);
             let stopped = || Error::Stopped(STOPPED_BY_PROGRAM.to_owned());
             pages.map(|pages| pages.metrics()).ok_or_else(stopped)
         })
     }
 
-    /// `if_stopped` makes the error of a call that the node's stop interrupts.
+    /// Runs `call` on its own thread. `if_stopped` builds the error to return if shutdown
+    /// interrupts the call.
     fn run<T: Send + 'static>(
         &self,
         threads_max: usize,
         if_stopped: fn(String) -> Error,
-        call: impl AsyncFnOnce(&Contact) -> Result<T, Error> + Send + 'static,
+        call: impl AsyncFnOnce(&CallRunner) -> Result<T, Error> + Send + 'static,
     ) -> Pending<T> {
-        if let Err(error) = self.handle.life.check_running() {
+        if let Err(error) = self.handle.lifecycle.check_running() {
             return Promise::ended(Err(error));
         }
         let error = if_stopped("the node's stop has interrupted the call".to_owned());
         self.handle
-            .contact
+            .runner
             .run(threads_max, (self.stopped(), error), call)
     }
 }
 
-async fn connect(contact: &Contact) -> Result<Client, Error> {
+async fn connect(runner: &CallRunner) -> Result<Client, Error> {
     let options = ClientOptions {
-        // Its error names the cause, so it comes before the call's own timeout.
+        // Let the client time out first, because its error explains the cause.
         deadline: TIMEOUT - Duration::from_secs(1),
         ..ClientOptions::default()
     };
-    contact.connect(options).await
+    runner.connect(options).await
 }
 
-/// Each try leaves the `cause` of its failure.
-async fn transfer(contact: &Contact, id: i32, cause: &mut String) -> Result<(), Error> {
-    let mut client = connect(contact).await?;
+/// Retries a leadership transfer until `id` leads, recording the latest failure in `cause`.
+async fn transfer(runner: &CallRunner, id: i32, cause: &mut String) -> Result<(), Error> {
+    let mut client = connect(runner).await?;
     loop {
         let leader = match client.end_epoch(id).await {
             Ok(()) => client.quorum_info().await.map(|info| info.leader_id),
@@ -147,14 +152,14 @@ async fn transfer(contact: &Contact, id: i32, cause: &mut String) -> Result<(), 
             }
             Err(error) => *cause = format!("it must run and have caught up ({error})"),
         }
-        // Each try holds the appends up.
+        // Back off, because each attempt stalls appends.
         sleep(Duration::from_secs(1)).await;
     }
-    until_status(contact, |status| status.leader == Some(id)).await
+    until_status(runner, |status| status.leader == Some(id)).await
 }
 
-async fn reassign(contact: &Contact, voters: &[i32]) -> Result<(), Error> {
-    let (mut client, began) = (connect(contact).await?, Instant::now());
+async fn reassign(runner: &CallRunner, voters: &[i32]) -> Result<(), Error> {
+    let (mut client, began) = (connect(runner).await?, Instant::now());
     let unknown = |error: ClientError| Error::Unknown(error.to_string());
     while let Err(error) = client.reassign_voters(Some(voters)).await {
         let ClientError::Server { error: code, .. } = error else {
@@ -173,13 +178,13 @@ async fn reassign(contact: &Contact, voters: &[i32]) -> Result<(), Error> {
         }
         sleep(POLL_INTERVAL).await;
     }
-    until_status(contact, |status| status.voters == voters).await
+    until_status(runner, |status| status.voters == voters).await
 }
 
-async fn until_status(contact: &Contact, holds: impl Fn(&Status) -> bool) -> Result<(), Error> {
-    let mut status = contact.link.progress.status();
+async fn until_status(runner: &CallRunner, holds: impl Fn(&Status) -> bool) -> Result<(), Error> {
+    let mut status = runner.link.progress.status();
     while !holds(&status) {
-        let changed = contact.link.progress.status_change(&status).await;
+        let changed = runner.link.progress.status_change(&status).await;
         status = changed.map_err(|error| Error::Unknown(error.to_string()))?;
     }
     Ok(())

@@ -1,30 +1,33 @@
-//! The thread of an embedded node's state. Local reads pass the other orders, but get at most half
-//! of its time while those wait.
+//! The apply thread, which owns the application's state machine.
+//!
+//! It executes the work items (`Order`s) from the raft loop in sequence, so a slow state machine
+//! cannot delay consensus. Local reads have a separate queue and may overtake that work, but get at
+//! most half of the thread's time while other work is waiting.
 #![allow(clippy::disallowed_methods)] // this thread times the state
 
-use crate::crew;
 use crate::link::Link;
+use crate::thread_group;
 use quorate_state::StateMachine;
 use quorate_state::driver::{Applier, Order, WINDOW_BYTES};
 use quorate_storage::FileDisk;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
-/// Local reads run in a row for this time.
+/// Time slice for consecutive local reads.
 const READING_MAX: Duration = Duration::from_millis(1);
 
 struct Worker<'a, S> {
     applier: Applier<S>,
     link: &'a Link,
-    /// The work since the loop was last woken.
-    untold_bytes: u64,
-    /// The end of the last piece of work.
+    /// Bytes processed since the raft loop was last woken.
+    unreported_bytes: u64,
+    /// The time at which the last work item finished.
     now: Instant,
-    /// Local reads pass no orders before this time.
+    /// The earliest time at which local reads may overtake queued work again.
     reads_at: Instant,
 }
 
-/// Works until the raft loop has ended.
+/// Runs the apply thread until the raft loop exits.
 pub(super) fn run<S: StateMachine>(
     applier: Applier<S>,
     ordered: &Receiver<Vec<Order>>,
@@ -34,13 +37,16 @@ pub(super) fn run<S: StateMachine>(
     let mut worker = Worker {
         applier,
         link,
-        untold_bytes: 0,
+        unreported_bytes: 0,
         now,
         reads_at: now,
     };
     while let Some(mut orders) = worker.next_orders(ordered) {
         worker.now = Instant::now();
-        for order in orders.drain(..).take_while(|_| !crew::is_over()) {
+        for order in orders
+            .drain(..)
+            .take_while(|_| !thread_group::is_stopping())
+        {
             if worker.reads_at <= worker.now {
                 worker.serve_local_reads();
             }
@@ -48,14 +54,15 @@ pub(super) fn run<S: StateMachine>(
         }
         let _ = link.spare_orders.push(orders);
     }
-    // A read may hold a handle of the node, which holds this queue.
+    // Break a reference cycle: a read may hold a node handle, which holds this queue.
     while link.local_reads.pop().is_some() {}
 }
 
 impl<S: StateMachine> Worker<'_, S> {
-    /// Serves local reads until there are orders. The loop sends a list after each such read.
+    /// Waits for the next batch of work, serving local reads meanwhile. The raft loop sends a
+    /// possibly empty batch to announce new reads.
     fn next_orders(&mut self, ordered: &Receiver<Vec<Order>>) -> Option<Vec<Order>> {
-        while !self.link.local_reads.is_empty() && !crew::is_over() {
+        while !self.link.local_reads.is_empty() && !thread_group::is_stopping() {
             match ordered.try_recv() {
                 Ok(orders) => return Some(orders),
                 Err(TryRecvError::Empty) => self.serve_local_reads(),
@@ -81,7 +88,7 @@ impl<S: StateMachine> Worker<'_, S> {
 
     fn carry_out(&mut self, order: Order) {
         let is_command = order.is_command();
-        self.untold_bytes += order.bytes();
+        self.unreported_bytes += order.bytes();
         let report = self.applier.carry_out(order, &FileDisk);
         let began = std::mem::replace(&mut self.now, Instant::now());
         if is_command {
@@ -89,11 +96,11 @@ impl<S: StateMachine> Worker<'_, S> {
         }
         match report {
             Some(report) => self.link.reports.push(report),
-            // The loop may wait for room. It is not woken for each commit.
-            None if self.untold_bytes >= WINDOW_BYTES / 4 => {}
+            // The loop may be waiting for window space. Wake it periodically, not on each commit.
+            None if self.unreported_bytes >= WINDOW_BYTES / 4 => {}
             None => return,
         }
-        self.untold_bytes = 0;
+        self.unreported_bytes = 0;
         self.link.wake_loop();
     }
 }

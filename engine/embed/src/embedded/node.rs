@@ -1,8 +1,8 @@
 //! The handle of an embedded node.
 
+use super::call_runner::CallRunner;
 use super::config::Config;
-use super::contact::Contact;
-use super::life::Life;
+use super::lifecycle::Lifecycle;
 use super::threads;
 use crate::link::{Link, STOPPED_BY_PROGRAM};
 use crate::machine::file_system::FileSystem;
@@ -15,29 +15,30 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// One running node with the state `S`. Its clones are the same node, for any thread or task.
+/// A handle to a running node with the state machine `S`. Clones refer to the same node and can be
+/// used from any thread or task.
 ///
-/// No call blocks but [`start`](Self::start). Dropping the last clone stops the node, and blocks
-/// until it has stopped.
+/// [`start`](Self::start) is the only method that blocks. Dropping the last clone stops the node
+/// and blocks until it has stopped.
 pub struct Node<S> {
     pub(super) handle: Arc<Handle>,
     state: PhantomData<fn() -> S>,
 }
 
 pub(super) struct Handle {
-    pub life: Arc<Life>,
+    pub lifecycle: Arc<Lifecycle>,
     pub calls: Calls,
-    pub contact: Arc<Contact>,
+    pub runner: Arc<CallRunner>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl<S: StateMachine> Node<S> {
-    /// Opens the log, restores the newest snapshot into `state`, and starts the node's threads.
-    /// It does not wait for a leader: calls do that.
+    /// Opens the log, restores the latest snapshot into `state` and starts the node's threads. Does
+    /// not wait for a leader, since later calls do so.
     ///
     /// # Errors
-    /// [`Error::Setup`], such as for a port in use or the directory of another state machine. No
-    /// thread, port or lock remains.
+    /// [`Error::Setup`], for example if a port is in use or the directory belongs to another state
+    /// machine. All threads, ports and locks are released.
     pub fn start(config: Config, state: S) -> Result<Self, Error> {
         if !may_wait() {
             return Err(Error::Setup(
@@ -50,17 +51,17 @@ impl<S: StateMachine> Node<S> {
             Error::Setup(format!("next_offset panicked: {}", panic_text(&*panic)))
         })?;
         let link = Link::new(spec, applier.progress());
-        let life = Life::new(Arc::clone(&link));
+        let lifecycle = Lifecycle::new(Arc::clone(&link));
         let mut handle = Handle {
-            life: Arc::clone(&life),
+            lifecycle: Arc::clone(&lifecycle),
             calls: Calls::new(server.in_flight_bytes_max, server.frame_bytes_max),
-            contact: Contact::new(server, Arc::clone(&link)),
+            runner: CallRunner::new(server, Arc::clone(&link)),
             thread: None,
         };
         let (begun, started) = Promise::pair();
         let run = move || {
             let on_loop_end = |result: &Result<(), String>| {
-                life.on_loop_end(
+                lifecycle.on_loop_end(
                     result
                         .as_ref()
                         .err()
@@ -69,7 +70,7 @@ impl<S: StateMachine> Node<S> {
             };
             let result = threads::run(setup, applier, link, Arc::clone(&begun), on_loop_end);
             begun.finish(result.clone().map_err(Error::Setup));
-            life.finish(&result.map_err(Error::Stopped));
+            lifecycle.finish(&result.map_err(Error::Stopped));
         };
         let thread = thread::Builder::new().name("node".into()).spawn(run);
         handle.thread =
@@ -81,24 +82,25 @@ impl<S: StateMachine> Node<S> {
         })
     }
 
-    /// Has the quorum commit a proposal, and returns the output of this node's state.
+    /// Commits a proposal and returns the output of applying it to this node's state machine.
     ///
-    /// Any node takes it, and sends it again after a change of the leader. It is applied at most
-    /// once. The proposals of one node are applied in the order of their calls.
+    /// Any node accepts proposals, and resends them after a leader change. A proposal is applied at
+    /// most once, and one node's proposals are applied in call order.
     ///
-    /// It waits in this node while `apply` is behind, here or on a majority. After half of its
-    /// timeout it is then refused with [`Error::NotCommitted`].
+    /// While `apply` lags on this node or on a majority, the proposal is queued locally. If it is
+    /// still queued after half of its timeout, it fails with [`Error::NotCommitted`].
     ///
     /// # Errors
-    /// After [`Error::Unknown`] it may be committed. After each other error it is not.
+    /// After [`Error::Unknown`] the proposal may have committed. After any other error it has not.
     pub fn propose<'a>(&self, proposal: impl Into<Proposal<'a>>) -> Pending<Applied<S::Output>> {
         self.propose_with_version(1, proposal)
     }
 
-    /// As [`propose`](Self::propose), for a command that programs before `version` do not know.
+    /// Proposes a command that requires state machine version `version` or later.
     ///
     /// # Errors
-    /// Also [`Error::NeedsVersion`], until [`raise_version`](Self::raise_version) has succeeded.
+    /// In addition to the errors of [`propose`](Self::propose), returns [`Error::NeedsVersion`]
+    /// until [`raise_version`](Self::raise_version) has succeeded.
     pub fn propose_with_version<'a>(
         &self,
         version: u16,
@@ -115,11 +117,12 @@ impl<S: StateMachine> Node<S> {
         )
     }
 
-    /// Reads the state linearizably, on any node. `read` sees each proposal that any node had
-    /// applied before this call. It runs on the state's thread, so it should be quick.
+    /// Performs a linearizable read, on any node. `read` sees every proposal that any node applied
+    /// before this call. It runs on the apply thread, so it should be quick.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] after 10 s. [`Error::Invalid`] if `read` panics; the node goes on.
+    /// [`Error::Unavailable`] after 10 s. [`Error::Invalid`] if `read` panics, which does not stop
+    /// the node.
     pub fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
@@ -127,12 +130,11 @@ impl<S: StateMachine> Node<S> {
         self.send(self.handle.calls.read(false, read))
     }
 
-    /// Reads the state as this node has it, without the network. It can be of any age. After a
-    /// restart it can be older than before. It does not wait for the commands that `apply` has yet
-    /// to do.
+    /// Reads the local state without contacting other nodes or waiting for pending commands. The
+    /// state may be arbitrarily stale, and may go backwards across a restart.
     ///
     /// # Errors
-    /// As [`read`](Self::read).
+    /// See [`read`](Self::read).
     pub fn read_stale<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
@@ -140,90 +142,92 @@ impl<S: StateMachine> Node<S> {
         self.send(self.handle.calls.read(true, read))
     }
 
-    /// Sends up to 32 KiB to [`on_request`](StateMachine::on_request) of the leader's state, and
-    /// returns the response. The log gets no record. That state is as new as for a read.
+    /// Sends up to 32 KiB to [`on_request`](StateMachine::on_request) on the leader and returns the
+    /// response. Nothing is written to the log. The leader's state is as current as for a
+    /// linearizable read.
     ///
-    /// After a failure the request is sent again, so states may get it more than once.
+    /// The request is retried after failures, so it may be delivered more than once.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] after 10 s. A state may have got the request. [`Error::Invalid`] if
-    /// `on_request` panics; all nodes go on.
+    /// [`Error::Unavailable`] after 10 s, in which case the request may have been delivered.
+    /// [`Error::Invalid`] if `on_request` panics, which stops no node.
     pub fn ask_leader(&self, request: impl AsRef<[u8]>) -> Pending<Vec<u8>> {
         self.send(self.handle.calls.ask(request.as_ref()))
     }
 
-    /// The quorum as this node knows it. It does not wait for the state.
+    /// Returns this node's current view of the quorum, without waiting for the apply thread.
     #[must_use]
     pub fn status(&self) -> Status {
-        self.handle.life.link.progress.status()
+        self.handle.lifecycle.link.progress.status()
     }
 
-    /// Waits until the status differs from `known` in more than its two offsets, and returns it.
-    /// It has no timeout. Changes that follow each other quickly may give one result.
+    /// Waits until the status differs from `known`, ignoring the offset fields, and returns it.
+    /// There is no timeout, and rapid changes may be coalesced.
     ///
     /// # Errors
-    /// [`Error::Stopped`] if `known` is the last status of a node that has stopped.
+    /// [`Error::Stopped`] if the node has stopped and `known` was its last status.
     pub fn status_change(&self, known: &Status) -> Pending<Status> {
-        self.handle.life.link.progress.status_change(known)
+        self.handle.lifecycle.link.progress.status_change(known)
     }
 
-    /// The health of [`status`](Self::status), for a caller that asks often.
+    /// Returns only the health field of [`status`](Self::status), for callers that poll frequently.
     #[must_use]
     pub fn health(&self) -> Health {
-        self.handle.life.link.progress.health()
+        self.handle.lifecycle.link.progress.health()
     }
 
-    /// The address at which other nodes reach this one, as `host:port`. After port 0 in
-    /// [`Config::new`], it has the port that the system has chosen.
+    /// Returns the `host:port` at which peers reach this node. If [`Config::new`] was given port 0,
+    /// this contains the assigned port.
     #[must_use]
     pub fn address(&self) -> String {
-        self.handle.contact.address.to_string()
+        self.handle.runner.address.to_string()
     }
 
-    /// The file system of the log, and whether it may lose acknowledged records.
+    /// Returns the type of the log's file system and any durability risk that it has.
     #[must_use]
     pub fn file_system(&self) -> &FileSystem {
-        let file_system = self.handle.life.link.file_system.get();
+        let file_system = self.handle.lifecycle.link.file_system.get();
         file_system.expect("the node has started")
     }
 
-    /// A client of the leader's controller listener, with this node's certificate and login. It
-    /// has `add_voter`, `remove_voter` and the other calls of `quorate quorum`.
+    /// Connects a client to the leader's controller listener, using this node's credentials. The
+    /// client offers administrative calls such as `add_voter` and `remove_voter`.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if it finds no leader in 30 s.
+    /// Returns [`Error::Stopped`] if the node is stopping, and [`Error::Unavailable`] if connecting
+    /// fails, for example because no leader is found in 30 s.
     ///
     /// # Panics
-    /// Outside a runtime of tokio. No other call needs one.
+    /// Panics outside a tokio runtime. No other `Node` method needs one.
     pub async fn client(&self) -> Result<Client, Error> {
-        self.handle.life.check_running()?;
-        self.handle.contact.connect(ClientOptions::default()).await
+        self.handle.lifecycle.check_running()?;
+        self.handle.runner.connect(ClientOptions::default()).await
     }
 
-    /// Stops the node. The calls in flight get 3 s to finish, or 1 s without a leader. A leader
-    /// then hands over. Later calls get [`Error::Stopped`].
+    /// Stops the node gracefully. In-flight calls get 3 s to finish, or 1 s without a leader. A
+    /// leader then transfers leadership. New calls fail with [`Error::Stopped`].
     ///
     /// # Errors
-    /// As [`stopped`](Self::stopped).
+    /// See [`stopped`](Self::stopped).
     pub fn stop(&self) -> Pending<()> {
-        self.handle.life.stop();
+        self.handle.lifecycle.stop();
         self.stopped()
     }
 
-    /// Ends when the node has stopped: its state is dropped, and its ports and its directory are
-    /// free. That waits for a method of the state that still runs.
+    /// Completes when the node has stopped, dropped its state machine and released its ports and
+    /// directory. This includes waiting for a running state machine method.
     ///
     /// # Errors
-    /// [`Error::Stopped`] with the cause, if the node has stopped by itself.
+    /// [`Error::Stopped`] with the cause, if the node stopped on its own.
     pub fn stopped(&self) -> Pending<()> {
-        self.handle.life.stopped()
+        self.handle.lifecycle.stopped()
     }
 
     pub(super) fn send<T>(&self, made: Result<(Call, Pending<T>), Error>) -> Pending<T> {
-        let life = &self.handle.life;
-        match life.check_running().and(made) {
+        let lifecycle = &self.handle.lifecycle;
+        match lifecycle.check_running().and(made) {
             Ok((call, pending)) => {
-                life.send(call);
+                lifecycle.send(call);
                 pending
             }
             Err(error) => Promise::ended(Err(error)),
@@ -251,9 +255,9 @@ impl<S: StateMachine> std::fmt::Debug for Node<S> {
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        self.life.stop();
+        self.lifecycle.stop();
         if let Some(thread) = self.thread.take().filter(|_| may_wait()) {
-            // It catches its panics.
+            // The thread catches its own panics.
             let _ = thread.join();
         }
     }

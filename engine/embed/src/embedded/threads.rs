@@ -1,12 +1,12 @@
-//! The first thread of an embedded node.
+//! The main thread of an embedded node, which starts the other threads and joins them.
 
 use super::apply;
 use super::config::Setup;
 use super::directory;
-use crate::crew::{self, Crew};
 use crate::link::{Link, LoopEnd};
 use crate::process::{Controls, Process};
 use crate::start::server::{self, Purpose};
+use crate::thread_group::{self, ThreadGroup};
 use quorate_observe::metrics::{LogQueue, RaftMetrics};
 use quorate_ring::Waker;
 use quorate_state::StateMachine;
@@ -16,7 +16,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-/// Runs the node until all its threads have ended. `on_loop_end` gets the result before they do.
+/// Runs the node and joins its threads. `on_loop_end` receives the result before the join.
 pub(super) fn run<S: StateMachine>(
     setup: Setup,
     applier: Applier<S>,
@@ -31,13 +31,13 @@ pub(super) fn run<S: StateMachine>(
         has_new_addresses,
         reserved: _reserved,
     } = setup;
-    let crew = Crew::new(config.node_id);
+    let group = ThreadGroup::new(config.node_id);
     let dir = config.log_dir.clone();
-    // The loop waits for this one write. It stops anyway.
+    // This write blocks the raft loop, which is acceptable because the node is stopping.
     link.progress
         .on_difference
         .get_or_init(|| Box::new(move |reason| directory::note_difference(&dir, reason)));
-    let result = crew.run(|| {
+    let result = group.run(|| {
         directory::prepare(
             &config,
             &if_empty,
@@ -47,7 +47,7 @@ pub(super) fn run<S: StateMachine>(
         )
         .map_err(|error| error.to_string())?;
         let ((orders, ordered), own) = (channel(), Arc::clone(&link));
-        let started = crew::spawn("apply", move || apply::run(applier, &ordered, &own));
+        let started = thread_group::spawn("apply", move || apply::run(applier, &ordered, &own));
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
         let host = Host {
             link: Arc::clone(&link),
@@ -63,9 +63,10 @@ pub(super) fn run<S: StateMachine>(
             .map_err(|error| error.to_string())?
             .map_or(Ok(()), Err)
     });
-    // A panic is the cause of all that has followed it.
+    // Report a panic in preference to the errors that it caused.
     let outcome = || {
-        crew.panic
+        group
+            .panic
             .get()
             .cloned()
             .map(Err)
@@ -73,11 +74,11 @@ pub(super) fn run<S: StateMachine>(
             .unwrap_or(Ok(()))
     };
     on_loop_end(&outcome());
-    crew.join();
+    group.join();
     outcome()
 }
 
-/// A process that belongs to another program.
+/// The `Process` implementation for embedded nodes, which leaves process-wide settings alone.
 struct Host {
     link: Arc<Link>,
 }
@@ -99,7 +100,7 @@ impl Process for Host {
 
     fn reserve_cpus(&mut self, _: &[usize]) {}
 
-    /// The program keeps at least the other half.
+    /// Returns half of the file descriptor limit, leaving the rest to the application.
     fn open_files_max(&mut self) -> usize {
         let limit = getrlimit(Resource::Nofile).current;
         limit
@@ -108,7 +109,7 @@ impl Process for Host {
     }
 
     fn on_running(&mut self, _: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
-        crew::wake_at_end(move || waker.wake());
+        thread_group::wake_at_end(move || waker.wake());
         Ok(())
     }
 }

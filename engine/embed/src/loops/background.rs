@@ -1,30 +1,31 @@
-//! The background threads: everything that blocks on files or names and must stay off the loops.
+//! Worker threads for blocking or CPU-heavy jobs that must not run on an event loop.
+//!
+//! Each kind of job has its own thread, so that a long snapshot cannot delay a vote.
 //!
 //! | thread | work |
 //! |---|---|
-//! | votes | writes votes; nothing else may hold them up |
-//! | files | rolls, truncates and closes the log, and prepares the next segment in small steps |
+//! | votes | persists the election state |
+//! | files | rolls, truncates and closes the log, and preallocates the next segment |
 //! | reads | reads records that are no longer in memory, for consumers and the node itself |
 //! | catch-up | reads records and snapshots for other replicas |
-//! | scans | does the large reads of consumers, while a CPU is idle |
-//! | checks | decompresses and checks batches of clients |
-//! | filters | picks the records of lists and watches out of the log |
-//! | snapshots | makes snapshots |
-//! | late-snapshots | makes those that must catch up with the log, at the usual priority |
-//! | searches | searches by time |
-//! | scrub | reads the log and the snapshot to find damage |
+//! | scans | serves large consumer reads while a CPU is idle |
+//! | checks | decompresses and validates client batches |
+//! | filters | filters the log for lists and watches |
+//! | snapshots | creates snapshots |
+//! | late-snapshots | creates overdue snapshots, at normal priority |
+//! | searches | looks up offsets by timestamp |
+//! | scrub | reads the log and the snapshot to detect corruption |
 //! | repairs | repairs damaged segments |
-//! | downloads | stores snapshots that the leader sends, removes old ones, and keeps room |
-//! | names | starts a thread for each look-up of a host name |
-//! | watch | checks every few seconds the log directory and the free space of its disk |
+//! | downloads | stores snapshots from the leader, removes old ones and reserves space |
+//! | names | spawns a thread for each DNS lookup |
+//! | watch | periodically checks the log directory and the free disk space |
 //!
-//! They decide nothing: results go back to the loop that asked. `disk_budget.rs` lets them yield to
-//! commits.
+//! Workers make no protocol decisions. Each result goes to the mailbox of the loop that submitted
+//! the job. `disk_budget.rs` throttles their disk use in favour of commits.
 
 mod scans;
 mod threads;
 
-use crate::crew;
 use crate::loops::disk_budget::DiskBudget;
 use crate::loops::disk_budget::share::Share;
 use crate::loops::disk_budget::sliced_disk::SlicedDisk;
@@ -33,6 +34,7 @@ pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
 #[doc(hidden)]
 pub use crate::released::Task;
+use crate::thread_group;
 use bytes::Bytes;
 pub use quorate_observe::metrics::BackgroundCounts;
 use quorate_raft::{DirectoryId, ElectionSeq, ElectionState, Endpoint, Holder, NodeId};
@@ -51,60 +53,60 @@ use scans::Scans;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use threads::{RESULTS_MAX, Thread, Threads, Worker};
 
-/// Time between two checks whether the log's directory is still there.
+/// Interval between checks that the log directory still exists.
 const WATCH_PAUSE: Duration = Duration::from_secs(5);
 
-/// With less free space, no measurement may take any.
+/// Minimum free disk space required to measure the benefit of zero-filling.
 const PROBE_FREE_BYTES_MIN: u64 = 16 << 20;
 
-/// A replica that catches up gets at least so many bytes for each new one.
+/// Minimum number of bytes that a lagging replica may read per byte appended, so that it catches
+/// up.
 const CATCH_UP_PER_LOG_BYTE: u64 = 2;
 
-/// What came of work in the background.
+/// The result of a background job.
 #[derive(Debug)]
 pub enum Done {
-    /// A storage job (only in the `fused` placement, where the raft loop drives the log writer).
+    /// A blocking job of the log writer finished.
     Storage(JobDone<FileDisk>),
-    /// The quorum-state file is written, or could not be.
+    /// A write of the quorum-state file finished.
     ElectionPersisted {
-        /// Which election.
+        /// The sequence number of the election state that was written.
         seq: ElectionSeq,
-        /// A failure is final, unless the disk is full: then the vote is written again later.
+        /// The outcome of the write. A full disk causes a retry, and any other error is fatal.
         result: io::Result<()>,
     },
-    /// The processes behind the voter ids are stored, or could not be.
+    /// A write of the file that maps voter ids to processes finished.
     HoldersStored {
-        /// Which version.
+        /// The version of the mapping that was written.
         version: u64,
-        /// What came of it.
+        /// The outcome of the write.
         result: io::Result<()>,
     },
-    /// The read ended.
+    /// A log or snapshot read finished.
     Read {
-        /// Which read.
+        /// The id of the read request.
         id: ReadId,
-        /// The records.
+        /// The bytes read, or the error.
         result: Result<Bytes, ReadError>,
     },
-    /// Work on snapshots is done.
+    /// A snapshot task finished.
     Snapshot(Box<SnapshotDone>),
-    /// A repair of the log is over.
+    /// A segment repair finished.
     Repaired(Box<RepairDone>),
-    /// The batches are checked.
+    /// Validation or filtering of record batches finished.
     Checked(BatchChecked),
     /// The directory of the log was removed, moved away or replaced.
     DirGone(DirGone),
-    /// The name is looked up.
+    /// A DNS lookup finished.
     Resolved {
-        /// The name and port.
+        /// The host and port that were looked up.
         endpoint: Endpoint,
-        /// Its addresses, best first.
+        /// The resolved addresses, in order of preference.
         result: io::Result<Vec<SocketAddr>>,
     },
     #[doc(hidden)]
@@ -113,20 +115,21 @@ pub enum Done {
     Forwarded(u64, Option<ApiResponse>),
 }
 
-/// The loops' end of the background threads.
+/// A handle through which a loop submits background jobs and receives their results.
 #[derive(Clone)]
 pub struct Background {
     shared: Arc<Shared>,
     threads: Threads,
     scans: Scans,
     results: Arc<Mailbox<Done>>,
-    /// Ends the watch with the last of its loops.
+    /// Stops the directory watcher when the last handle is dropped.
     _alive: SyncSender<()>,
 }
 
-/// What the tasks know of the node.
+/// Node state shared with background jobs.
 struct Shared {
     log_dir: PathBuf,
+    dir_watch: DirWatch,
     voters: Vec<NodeId>,
     counts: Arc<BackgroundCounts>,
     guard: Option<Arc<Guard>>,
@@ -137,14 +140,15 @@ struct Shared {
 }
 
 impl Shared {
-    /// Measures the free space, and once the saving by zeros.
+    /// Updates the free space gauge, and measures the benefit of zero-filling if it is not known
+    /// yet.
     fn measure_disk(&self) {
-        // Without a response the last one counts.
+        // On failure, keep the previous value.
         let Ok(space) = statvfs(&self.log_dir) else {
             return;
         };
         let free = space.f_bavail * space.f_frsize;
-        self.counts.disk_free.store(free, Ordering::Relaxed);
+        self.counts.set_free_bytes(free);
         if self.zeros_saving_ns.get().is_none()
             && free >= PROBE_FREE_BYTES_MIN
             && let Ok(saving_ns) = measure_saving_ns(&self.log_dir)
@@ -155,11 +159,11 @@ impl Shared {
 }
 
 impl Background {
-    /// Starts the threads for the open log in `log_dir`. Results go to the loop behind `waker`.
-    /// `guard` says how other nodes are reached.
+    /// Starts the worker threads for the open log in `log_dir`. `waker` wakes the loop that
+    /// receives results, and `guard` supplies credentials for connecting to peers.
     ///
     /// # Errors
-    /// If a thread can't be started, or the log is not there.
+    /// Fails if a thread cannot be spawned or the log is missing.
     pub(crate) fn spawn(
         log_dir: PathBuf,
         voters: Vec<NodeId>,
@@ -168,12 +172,13 @@ impl Background {
         guard: Option<Arc<Guard>>,
     ) -> io::Result<Self> {
         let results = Mailbox::new(RESULTS_MAX, waker);
-        let dir = DirWatch::new(&log_dir)?;
+        let dir_watch = DirWatch::new(&log_dir)?;
         let (alive, ended) = sync_channel(0);
         let threads = Threads::start(&counts)?;
         let budget = Arc::default();
         let shared = Arc::new(Shared {
             log_dir,
+            dir_watch,
             voters,
             counts,
             guard,
@@ -182,9 +187,11 @@ impl Background {
             budget,
             zeros_saving_ns: OnceLock::new(),
         });
-        let (told, seen) = (Arc::clone(&results), Arc::clone(&shared));
-        crew::spawn("watch", move || {
-            watch(&dir, &told, &ended, || seen.measure_disk());
+        let (mailbox, watched) = (Arc::clone(&results), Arc::clone(&shared));
+        thread_group::spawn("watch", move || {
+            watch(&watched.dir_watch, &mailbox, &ended, || {
+                watched.measure_disk()
+            });
         })?;
         Ok(Self {
             scans: Scans::start(threads.clone())?,
@@ -195,7 +202,7 @@ impl Background {
         })
     }
 
-    /// The same threads for another loop, with results of its own.
+    /// Returns a handle for another loop, with the same workers and a separate result mailbox.
     #[must_use]
     pub fn for_loop(&self, waker: Waker) -> Self {
         Self {
@@ -204,21 +211,25 @@ impl Background {
         }
     }
 
-    /// Says that a client has appended so many bytes.
+    /// Records appended bytes, which determine the pace of snapshots.
     pub fn on_append(&self, bytes: usize) {
         self.shared.appended.add(bytes);
+    }
+
+    pub(super) fn dir_watch(&self) -> &DirWatch {
+        &self.shared.dir_watch
     }
 
     pub(super) fn budget(&self) -> &DiskBudget {
         &self.shared.budget
     }
 
-    /// The time that zeros save for one group, once it is measured.
+    /// Returns the time that zero-filling saves per write group, once measured.
     pub(super) fn zeros_saving_ns(&self) -> Option<u64> {
         self.shared.zeros_saving_ns.get().copied()
     }
 
-    /// Has `thread` do `step`. Never blocks.
+    /// Queues `step` on the given worker thread without blocking.
     fn run(&self, thread: Thread, step: impl FnOnce(&mut Worker) -> Done + Send + 'static) {
         self.threads
             .run(thread, Arc::clone(&self.results), Box::new(step));
@@ -237,7 +248,7 @@ impl Background {
         });
     }
 
-    /// Writes the quorum-state file. It does not name voters that the log names.
+    /// Queues a write of the quorum-state file. The voter list is omitted if the log stores it.
     pub(crate) fn persist_election(
         &self,
         seq: ElectionSeq,
@@ -328,7 +339,7 @@ impl Background {
                 share.advance(bytes);
                 pace.pass(bytes);
                 step = Some(share.next_step(share.deadline()));
-                !crew::is_over()
+                !thread_group::is_stopping()
             });
             Done::Snapshot(Box::new(done))
         });
@@ -351,14 +362,15 @@ impl Background {
         });
     }
 
-    /// Looks a host name up. There are as many look-ups at a time as names in use:
-    /// [`Peers`](quorate_net::peers::Peers) asks for a name again only when it got a response.
+    /// Resolves a host name on a new thread. The number of threads is bounded, because
+    /// [`Peers`](quorate_net::peers::Peers) has at most one lookup pending per name.
     pub(crate) fn resolve(&self, endpoint: Endpoint) {
         let name = endpoint.clone();
         let look_up = move || {
-            let result = (&*name.host, name.port)
-                .to_socket_addrs()
-                .map(Iterator::collect);
+            let address = (name.host.to_string(), name.port);
+            let result = thread_group::until_stopped(move || {
+                address.to_socket_addrs().map(Iterator::collect)
+            });
             Done::Resolved {
                 endpoint: name,
                 result,
@@ -370,7 +382,7 @@ impl Background {
         });
     }
 
-    /// Does `step` on a thread of its own. `failed` is the result if there is no thread.
+    /// Runs `step` on a new thread. If spawning fails, `failed` builds the result.
     pub(crate) fn run_alone(
         &self,
         step: impl FnOnce() -> Done + Send + 'static,
@@ -380,7 +392,7 @@ impl Background {
             .run_alone(Arc::clone(&self.results), step, failed);
     }
 
-    /// How other nodes are reached now.
+    /// Returns the current TLS and SASL settings for connecting to peers.
     pub(crate) fn security(&self) -> ClientSecurity {
         self.shared
             .guard
@@ -389,14 +401,13 @@ impl Background {
             .unwrap_or_default()
     }
 
-    /// Bytes that are free on the disk of the log, if that is known.
+    /// Returns the free bytes on the log's disk, or `None` if they have not been measured.
     #[must_use]
     pub fn disk_free(&self) -> Option<u64> {
-        let free = self.shared.counts.disk_free.load(Ordering::Relaxed);
-        Some(free).filter(|free| *free > 0)
+        self.shared.counts.free_bytes()
     }
 
-    /// The next result, if any.
+    /// Returns the next finished job's result, if any.
     #[must_use]
     pub fn next_result(&self) -> Option<Done> {
         self.results.receive()
@@ -407,15 +418,15 @@ impl Background {
     }
 }
 
-/// Checks now and then whether the log's directory is still there, and tells it once. `also`: what
-/// else is to be done each time.
+/// Periodically calls `also` and checks that the log directory still exists. Reports its
+/// disappearance once and exits.
 fn watch(dir: &DirWatch, results: &Mailbox<Done>, ended: &Receiver<()>, also: impl Fn()) {
     also();
     while ended.recv_timeout(WATCH_PAUSE) == Err(RecvTimeoutError::Timeout) {
         also();
         if let Err(gone) = dir.check() {
-            let told = results.send(Done::DirGone(gone));
-            assert!(told.is_ok(), "a loop reads its results");
+            let sent = results.send(Done::DirGone(gone));
+            assert!(sent.is_ok(), "a loop reads its results");
             return;
         }
     }

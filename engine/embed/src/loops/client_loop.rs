@@ -1,11 +1,15 @@
-//! A loop of its own for clients: accepts, parses, encodes; the raft loop decides.
+//! An optional event loop that takes client networking off the raft loop.
 //!
-//! Requests go to the raft loop in batches, responses come back the same way. With no
-//! such loop (the default on few cores) the raft loop serves its clients itself.
+//! It accepts connections, decodes requests and encodes responses, but never touches the replica.
+//! Requests and responses travel in batches through a pair of bounded mailboxes, called a lane,
+//! which preserves each connection's request order. When the request mailbox is full, the loop
+//! keeps its batch and tries again shortly.
+//!
+//! Without client loops, which is the default on few cores, the raft loop serves clients itself.
 
-use crate::crew;
 use crate::loops::background::Mailbox;
-use crate::loops::raft_loop::WaitKind;
+use crate::loops::wait::WaitKind;
+use crate::thread_group;
 use quorate_net::connection_set::{AnswerBudget, ConnectionId, ConnectionSet, Origin};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::SetMetrics;
@@ -19,20 +23,20 @@ use std::time::Duration;
 
 /// The two mailboxes between a client loop and the raft loop.
 pub struct ClientLane {
-    /// To the raft loop.
+    /// The mailbox for requests to the raft loop.
     pub requests: Arc<Mailbox<LaneIn>>,
-    /// To the client loop.
+    /// The mailbox for responses to the client loop.
     pub answers: Arc<Mailbox<LaneOut>>,
 }
 
-/// What a client loop sends the raft loop: what came up in one turn, or a part of it.
+/// A batch of requests and disconnects that a client loop sends to the raft loop.
 #[derive(Default)]
 pub struct LaneIn {
     /// Requests, in the order in which each connection sent them.
     pub requests: Vec<(Origin, ApiRequest)>,
-    /// Connections that are gone and have requests that wait.
+    /// Connections that closed with requests still pending.
     pub gone: Vec<ConnectionId>,
-    /// Of the requests together.
+    /// The estimated total processing cost of the requests.
     weight: usize,
 }
 
@@ -42,17 +46,18 @@ impl LaneIn {
     }
 }
 
-/// What comes back.
+/// A batch of responses that the raft loop sends to a client loop.
 pub type LaneOut = Vec<Answer>;
 
-/// A batch ends with the request that makes it weigh so much ([`Origin::weight`]): the raft loop
-/// takes batches whole, and must not be kept from votes and Fetches by one.
+/// The total [`Origin::weight`] at which a request batch is closed. The raft loop processes whole
+/// batches, so a large one would delay votes and Fetches.
 const BATCH_WEIGHT: usize = 256 * 1024;
 
-/// Batches that may wait in one direction; the loops' limits on requests in flight come first.
+/// Capacity of each mailbox between a client loop and the raft loop, in batches. The limits on
+/// in-flight requests are normally reached first.
 pub const LANE_MAX: usize = 1024;
 
-/// A client loop.
+/// An event loop that serves client connections and relays their requests to the raft loop.
 pub struct ClientLoop {
     ring: Ring,
     clock: Clock,
@@ -66,7 +71,8 @@ pub struct ClientLoop {
 }
 
 impl ClientLoop {
-    /// A loop that serves `connections`. Their unread responses count in `answers`.
+    /// Creates a loop that serves `connections` and charges unsent responses to the budget
+    /// `answers`.
     pub(crate) fn serve(
         ring: Ring,
         clock: Clock,
@@ -93,10 +99,10 @@ impl ClientLoop {
     /// Runs until told to stop.
     ///
     /// # Errors
-    /// If the ring fails.
+    /// Fails if the ring fails.
     pub fn run(mut self) -> io::Result<()> {
         let mut completions: Vec<Completion> = Vec::new();
-        while !self.stop.load(Ordering::Acquire) && !crew::is_over() {
+        while !self.stop.load(Ordering::Acquire) && !thread_group::is_stopping() {
             let now = self.clock.read().instant;
             while let Some(mut responses) = self.lane.answers.receive() {
                 responses.drain(..).for_each(|response| self.give(response));
@@ -117,10 +123,10 @@ impl ClientLoop {
         Ok(())
     }
 
-    /// Hands all requests to the raft loop, as far as its box has room.
+    /// Sends pending requests to the raft loop until its mailbox is full.
     fn send_requests(&mut self) {
         if self.connections.waits_for_answers() {
-            // It knows nothing of that, and may let go of responses that others lie behind.
+            // Wake the raft loop, which may release responses that others are queued behind.
             self.lane.requests.wake();
         }
         loop {
@@ -154,14 +160,85 @@ impl ClientLoop {
 
     fn next_wait(&self) -> Wait {
         if !self.pending.is_empty() {
-            // The raft loop's box is full: look again soon.
+            // The raft loop's mailbox is full, so retry soon.
             return Wait::Until {
                 timeout: Some(Duration::from_millis(1)),
             };
+        }
+        // A timer or a flush can make a connection ready after the requests have been taken.
+        if self.connections.has_ready() {
+            return Wait::No;
         }
         let now = self.clock.read().instant;
         let deadline = self.connections.next_deadline();
         let timeout = deadline.map(|at| at.since(now));
         self.wait.until(timeout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_net::Limits;
+    use quorate_net::connection_set::{ConnectionCount, RequestBudget, SetLimits};
+    use quorate_ring::RingConfig;
+    use quorate_wire::ListenerKind;
+    use std::io::Write;
+    use std::net::{TcpListener, TcpStream};
+
+    /// An ApiVersions request of version 0, without a client id.
+    const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+
+    fn client_loop(listener: TcpListener) -> ClientLoop {
+        let ring = Ring::new(&RingConfig::available()).unwrap();
+        let answers = AnswerBudget::new(1 << 20);
+        let limits = SetLimits {
+            connections: ConnectionCount::new(1),
+            requests: RequestBudget::new(1 << 20),
+            answers: Arc::clone(&answers),
+            idle_ms: 600_000,
+            connection: Limits::default(),
+        };
+        let sockets = vec![Arc::new(listener.into())];
+        let connections =
+            ConnectionSet::listen(ListenerKind::Client, 0, sockets, Vec::new(), limits);
+        let lane = ClientLane {
+            requests: Mailbox::new(LANE_MAX, ring.waker()),
+            answers: Mailbox::new(LANE_MAX, ring.waker()),
+        };
+        ClientLoop::serve(
+            ring,
+            Clock::new(),
+            connections,
+            answers,
+            lane,
+            Arc::default(),
+            WaitKind::Block,
+            Arc::default(),
+        )
+    }
+
+    #[test]
+    fn the_loop_sleeps_only_when_no_connection_is_ready() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        client.write_all(&REQUEST).unwrap();
+        let mut server = client_loop(listener);
+        let now = server.clock.instant();
+        let (ring, connections) = (&mut server.ring, &mut server.connections);
+        quorate_testbed::wait_for("a ready connection", || {
+            let mut completions = Vec::new();
+            connections.on_tick(ring, now);
+            connections.flush(ring);
+            ring.turn(Wait::No, &mut completions).unwrap();
+            for Completion { user, kind } in completions {
+                connections.on_completion(ring, now, user, kind);
+            }
+            connections.has_ready().then_some(())
+        });
+
+        assert!(matches!(server.next_wait(), Wait::No));
+        server.send_requests();
+        assert!(matches!(server.next_wait(), Wait::Until { .. }));
     }
 }

@@ -1,8 +1,8 @@
-//! The thread that writes `quorate-history`, and the log version that the gate for formats asks
-//! for. It is not the thread for votes, which nothing may hold up.
+//! The thread that persists `quorate-history` and log version upgrades. It is separate from the
+//! vote thread so that it never delays a vote.
 
-use crate::crew;
 use crate::loops::mailbox::Mailbox;
+use crate::thread_group;
 use quorate_raft::HistoryWrite;
 use quorate_ring::Waker;
 use quorate_storage::{FileDisk, write_history};
@@ -11,19 +11,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-/// One write is in flight at a time, and the last one may follow it.
+/// Queue capacity: one write in flight, plus the final write at shutdown.
 const WRITES_MAX: usize = 2;
 
-/// The raft loop's end of the thread.
+/// The raft loop's handle to the thread that writes the history file.
 pub(crate) struct HistoryWriter {
     writes: SyncSender<HistoryWrite>,
     results: Arc<Mailbox<io::Result<()>>>,
-    /// Closed when the thread ends.
+    /// A channel that disconnects when the thread exits.
     ended: std::sync::mpsc::Receiver<()>,
 }
 
 impl HistoryWriter {
-    /// Starts the thread for the log in `dir`. Results go to the loop behind `waker`.
+    /// Starts the thread for the log in `dir`. `waker` is woken for each result.
     pub(crate) fn start(dir: PathBuf, waker: Waker) -> io::Result<Self> {
         let (writes, waiting) = sync_channel(WRITES_MAX);
         let results = Mailbox::new(WRITES_MAX, waker);
@@ -36,7 +36,7 @@ impl HistoryWriter {
                 assert!(sent.is_ok(), "more than {WRITES_MAX} writes in flight");
             }
         };
-        crew::spawn("history", run)?;
+        thread_group::spawn("history", run)?;
         Ok(Self {
             writes,
             results,
@@ -44,18 +44,18 @@ impl HistoryWriter {
         })
     }
 
-    /// Hands a write over. Never blocks.
+    /// Queues a write without blocking.
     pub(crate) fn write(&self, write: HistoryWrite) {
         let sent = self.writes.try_send(write);
         sent.expect("one write is in flight at a time");
     }
 
-    /// The result of the write in flight, once it has ended.
+    /// Returns the pending write's result, if it has finished.
     pub(crate) fn next_result(&self) -> Option<io::Result<()>> {
         self.results.receive()
     }
 
-    /// Does the `last` write durably, and waits for it.
+    /// Writes and fsyncs `last`, if given, and waits for the thread to exit.
     pub(crate) fn close(self, last: Option<HistoryWrite>) {
         if let Some(write) = last {
             self.write(HistoryWrite {

@@ -1,14 +1,26 @@
-//! Connects the log writer with its ring and the background threads.
+//! Executes the log writer's I/O on a ring and on the background threads.
 //!
-//! `LogWriter` in `storage` forms the groups, and `disk_io.rs` beside it writes and fsyncs them.
-//! With `quorate.cores=split` this is a thread of its own, to which the raft loop sends commands.
-//! With `fused`, the raft loop drives the same [`LogDriver`] itself.
+//! `LogWriter` collects appends into write groups and says which I/O it needs. [`LogDriver`]
+//! carries that out and feeds the results back:
+//!
+//! ```text
+//! commands -> LogWriter -+-> write group  -> ring: write, then fsync
+//!                 ^      +-> blocking job -> files thread: roll, truncate, preallocate
+//!                 +----------- results
+//! ```
+//!
+//! I/O starts only after all commands of an iteration have been queued, so that their appends share
+//! one group and one fsync. A failed group write or fsync is fatal, while a job that finds the disk
+//! full is retried.
+//!
+//! With `quorate.cores=split`, [`LogLoop`] runs the driver on its own thread and exchanges commands
+//! and reports with the raft loop. With `fused`, the raft loop calls the driver directly.
 
-use crate::crew;
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::disk_budget::delays::Delays;
 use crate::loops::disk_budget::zeros::ZerosChoice;
-use crate::loops::raft_loop::WaitKind;
+use crate::loops::wait::WaitKind;
+use crate::thread_group;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{Histogram, LogMetrics};
 use quorate_raft::Instant;
@@ -22,32 +34,35 @@ pub use quorate_storage::{LogCommand, LogDone, LogReport};
 use rustix::process::{Resource, getrlimit};
 use std::sync::Arc;
 
-/// The log writer with the ring and the background thread that carry its I/O out.
+/// Drives a log writer, running its write groups on a ring and its blocking jobs in the background.
 pub struct LogDriver {
     writer: LogWriter<FileDisk>,
     executor: GroupExecutor,
     background: Background,
     metrics: Arc<LogMetrics>,
     syncs: Arc<Histogram>,
-    /// Of a group that is flushed, in a segment whose name is not durable yet.
+    /// Timings of a flushed write group whose report is delayed until its segment's file name is
+    /// durable.
     unnamed: Option<GroupTimes>,
-    /// When to try again what found no room.
+    /// The time of the next retry after the disk was full.
     again_at: Option<Instant>,
-    /// When to note how far the log is.
+    /// The time at which to next checkpoint the log end offset.
     note_at: Option<Instant>,
     notes_end: bool,
     delays: Delays,
     zeros: ZerosChoice,
-    /// When zeros that pause or are left out may continue.
+    /// The time at which to reconsider paused or skipped zero-filling.
     zeros_at: Option<Instant>,
 }
 
-/// Between two notes of the log's end while it grows. What a killed node had appended since the
-/// last one is not missed if somebody puts an older copy of the last segment in its place.
+/// Interval between checkpoints of the log end offset. After a crash, the checkpoint reveals a last
+/// segment that was replaced by an older copy, unless only appends since the checkpoint are
+/// missing.
 const NOTE_PAUSE_MS: u64 = 1000;
 
 impl LogDriver {
-    /// Drives `writer` on `ring`; its blocking jobs go to `background`.
+    /// Creates a driver for `writer` that uses `ring` for write groups and `background` for
+    /// blocking jobs.
     #[must_use]
     pub fn new(
         mut writer: LogWriter<FileDisk>,
@@ -76,41 +91,42 @@ impl LogDriver {
         }
     }
 
-    /// `syncs` gets the time of each group, from its first write to the end of its flush.
+    /// Sets the histogram that records each write group's latency, from first write to completed
+    /// flush.
     pub(crate) fn timed_in(self, syncs: Arc<Histogram>) -> Self {
         Self { syncs, ..self }
     }
 
-    /// Notes no more how far the log is: for logs that nobody needs after a kill.
+    /// Disables checkpoints of the log end offset, for logs that are not needed after a crash.
     pub fn stop_noting(&mut self) {
         self.notes_end = false;
     }
 
-    /// When [`Self::start_io`] has something to do that nothing announces.
+    /// Returns when [`Self::start_io`] must next be called even if no event arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         Instant::earliest([self.again_at, self.note_at, self.zeros_at])
     }
 
-    /// Whether the segment after the active one is prepared.
+    /// Returns whether the next segment has been preallocated.
     #[must_use]
     pub fn has_spare(&self) -> bool {
         self.writer.has_spare()
     }
 
-    /// What the writer counts.
+    /// Returns the log writer's statistics.
     #[must_use]
     pub fn stats(&self) -> &WriterStats {
         self.writer.stats()
     }
 
-    /// Takes a command. Nothing is started before [`Self::start_io`].
+    /// Queues a command. No I/O starts until [`Self::start_io`].
     pub fn on_command(&mut self, command: LogCommand) {
         self.writer.on_command(command);
     }
 
-    /// Starts what the writer wants to be done next. Called once per turn, after its commands, so
-    /// that all of them share one group.
+    /// Starts the writer's pending I/O. Call this once per iteration, after queuing all commands,
+    /// so that they share one write group.
     pub fn start_io(&mut self, ring: &mut Ring, now: Instant) {
         self.wait_for_room(now);
         self.note_end(now);
@@ -132,7 +148,7 @@ impl LogDriver {
                 }
             }
         }
-        // The disk should not wait while much is copied for the next group.
+        // Submit first, so that the disk is not idle during a large copy into the next group.
         if self.writer.waiting_bytes() >= LONG_COPY_BYTES {
             ring.submit();
         }
@@ -154,7 +170,7 @@ impl LogDriver {
         self.zeros_at = again_at;
     }
 
-    /// Tries again now and then as long as the disk is full.
+    /// Retries periodically while the disk is full.
     fn wait_for_room(&mut self, now: Instant) {
         if !self.writer.waits_for_room() {
             self.again_at = None;
@@ -166,7 +182,7 @@ impl LogDriver {
         }
     }
 
-    /// Has the end noted, once in a while and only if there is anything new.
+    /// Checkpoints the log end offset periodically, if it has changed.
     fn note_end(&mut self, now: Instant) {
         if !self.notes_end || !self.writer.has_unnoted_end() {
             self.note_at = None;
@@ -178,10 +194,10 @@ impl LogDriver {
         }
     }
 
-    /// A write or flush of the group in flight completed.
+    /// Handles the completion of a write or flush, and returns the resulting log event, if any.
     ///
     /// # Errors
-    /// If the disk failed: final.
+    /// Returns disk failures, which are fatal.
     pub fn on_completion(
         &mut self,
         ring: &mut Ring,
@@ -191,12 +207,12 @@ impl LogDriver {
     ) -> Result<Option<LogDone>, StorageError> {
         let done = self.executor.on_completion(ring, now, user, kind);
         let Some((group, result, times)) = done else {
-            self.tell_of_written();
+            self.notify_written();
             return Ok(None);
         };
         let before = *self.writer.stats();
         let event = self.writer.on_group_done(group, result)?;
-        self.tell_of_written();
+        self.notify_written();
         self.metrics.on_group(times, &before, self.writer.stats());
         (self.syncs).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
@@ -211,10 +227,10 @@ impl LogDriver {
         }))
     }
 
-    /// A blocking job ended.
+    /// Handles a finished blocking job, and returns the resulting log event, if any.
     ///
     /// # Errors
-    /// If the disk failed: final.
+    /// Returns disk failures, which are fatal.
     pub fn on_job_done(
         &mut self,
         done: JobDone<FileDisk>,
@@ -222,7 +238,7 @@ impl LogDriver {
         let event = self.writer.on_job_done(done)?;
         // The budget may have changed since the last step.
         self.zeros_at = Some(Instant(0));
-        self.tell_of_room(event);
+        self.log_disk_space(event);
         let times = match event {
             Some(LogEvent::Flushed(_)) => self.unnamed.take(),
             _ => None,
@@ -232,13 +248,13 @@ impl LogDriver {
 }
 
 impl LogDriver {
-    fn tell_of_written(&mut self) {
+    fn notify_written(&mut self) {
         if self.executor.is_written() {
             self.writer.on_group_written();
         }
     }
 
-    fn tell_of_room(&self, event: Option<LogEvent>) {
+    fn log_disk_space(&self, event: Option<LogEvent>) {
         match (event, self.writer.why_full()) {
             (Some(LogEvent::DiskFull), Some(why)) => tracing::error!(
                 error = %why,
@@ -251,11 +267,11 @@ impl LogDriver {
     }
 }
 
-/// Copying as much takes about as long as a system call.
+/// The number of bytes that take about as long to copy as a system call takes.
 const LONG_COPY_BYTES: usize = 32 * 1024;
 
-/// Locked memory that a user must be allowed for buffers to be registered. Rings count against the
-/// same limit, of all nodes of the user together, and no node starts without those.
+/// Minimum `RLIMIT_MEMLOCK` at which write buffers are registered. The rings of all the user's
+/// nodes count against the same limit and take precedence.
 const LOCKED_BYTES_ENOUGH: u64 = 64 << 20;
 
 fn register_buffers(writer: &mut LogWriter<FileDisk>, ring: &mut Ring) {
@@ -280,12 +296,12 @@ fn register_buffers(writer: &mut LogWriter<FileDisk>, ring: &mut Ring) {
     }
 }
 
-/// Commands that may wait for the log writer.
+/// Capacity of the log loop's command mailbox.
 pub const COMMANDS_MAX: usize = 4096;
-/// Reports that may wait for the raft loop.
+/// Capacity of the mailbox for log reports to the raft loop.
 pub const REPORTS_MAX: usize = 4096;
 
-/// The log writer's own loop.
+/// The event loop that runs the log writer on a dedicated thread.
 pub struct LogLoop {
     ring: Ring,
     clock: Clock,
@@ -301,16 +317,17 @@ const MARK: u64 = 2;
 const FLUSH: u64 = 3;
 
 impl LogLoop {
-    /// As [`LogDriver::timed_in`].
+    /// Sets the histogram that records write group latency.
     pub(crate) fn timed_in(mut self, syncs: Arc<Histogram>) -> Self {
         self.driver.syncs = syncs;
         self
     }
 
-    /// Two writes and a flush are in flight at most, and the ring's own wake-up read.
+    /// Ring size of the log loop, which has at most two writes and a flush in flight besides the
+    /// ring's internal operations.
     pub const RING_ENTRIES: u32 = 16;
 
-    /// The loop around `writer`, between the two mailboxes.
+    /// Creates a loop that feeds `commands` to `writer` and sends results to `reports`.
     #[must_use]
     pub fn new(
         mut ring: Ring,
@@ -344,7 +361,7 @@ impl LogLoop {
     pub fn run(mut self) {
         let mut completions: Vec<Completion> = Vec::new();
         let mut now = self.clock.instant();
-        while !crew::is_over() {
+        while !thread_group::is_stopping() {
             while let Some(mut commands) = self.commands.receive() {
                 commands
                     .drain(..)
@@ -372,7 +389,7 @@ impl LogLoop {
         }
     }
 
-    /// Passes an outcome on; whether it was the last.
+    /// Sends an outcome to the raft loop. Returns `true` if the log has closed or failed.
     fn report(&mut self, outcome: Result<Option<LogDone>, StorageError>) -> bool {
         let Some(report) = outcome.transpose() else {
             return false;

@@ -1,9 +1,25 @@
-//! The raft loop: one thread with one ring.
+//! The raft loop, which connects the sans-I/O [`Member`] to the network, disk and clock.
 //!
-//! Before: `quorate_net::Connection` made a typed request of a frame; after: the core assigns
-//! offsets (`leader.rs` in `quorate_raft`) and the log writer forms a group. One turn = drain
-//! completions and queues, step the [`Member`], carry its actions out, submit once. Sends to
-//! followers are pushed ahead of the disk write, so that all disks work at once.
+//! The member holds the replica and the client service, and only this thread touches it. Its input
+//! comes from ring completions and from the mailboxes of other threads. Each iteration has four
+//! phases:
+//!
+//! 1. Feed in results: background jobs, log reports and peer responses.
+//! 2. Serve requests, from peers first, then clients, then the embedding application
+//!    (`requests.rs`, `state.rs`).
+//! 3. Execute the member's output by queuing sends, log commands and background jobs (`work.rs`).
+//! 4. Submit the I/O and wait for a completion, a wake-up or the earliest deadline
+//!    (`deadlines.rs`).
+//!
+//! These rules keep commit latency low:
+//!
+//! - Sends to followers are queued before the local write, so that all disks work in parallel.
+//! - Each source of requests has a limit per iteration, so that a flood cannot starve votes or
+//!   Fetches.
+//! - Client requests are not read while too many bytes are unflushed, which provides backpressure.
+//! - Iterations that only advance commits skip housekeeping. The others are called full iterations.
+//!
+//! After a fatal error, the loop starts no more log I/O and runs until the member has shut down.
 
 mod alarm;
 mod cluster_refusals;
@@ -29,7 +45,7 @@ pub use quorate_observe::observer::Observer;
 use quorate_replica::Now;
 use quorate_security::Guard;
 use requests::LastRequests;
-use work::Taken;
+use work::WorkBuffers;
 
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::client_loop::ClientLane;
@@ -51,7 +67,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Top byte of the user data of the raft loop's completions.
+/// Tags in the top byte of a completion's user data, which route it to its owner.
 pub mod tags {
     /// Connections of the controller listener.
     pub const CONTROLLERS: u8 = 1;
@@ -65,60 +81,60 @@ pub mod tags {
 
 /// Where the log writer runs.
 pub enum Log {
-    /// On this thread and ring.
+    /// The log writer shares the raft loop's thread and ring.
     Fused(Box<LogDriver>),
-    /// On its own thread.
+    /// The log writer has its own thread.
     Split {
-        /// Commands to it.
+        /// The mailbox for commands to the log loop.
         commands: Arc<Mailbox<Vec<LogCommand>>>,
-        /// Commands of this turn, and those that did not fit into the mailbox.
+        /// Commands not sent yet, either from this iteration or because the mailbox was full.
         pending: Vec<LogCommand>,
-        /// Reports from it.
+        /// The mailbox for reports from the log loop.
         reports: Arc<Mailbox<LogReport>>,
     },
 }
 
-/// Everything a raft loop is made of.
+/// The components from which a raft loop is built.
 pub struct Parts {
-    /// Its ring, made on its thread.
+    /// The loop's ring, which must be created on the loop's thread.
     pub ring: Ring,
-    /// The clock all timers go by.
+    /// The clock for all timers.
     pub clock: Clock,
     /// The replica.
     pub replica: Replica,
-    /// Responds to peers.
+    /// The handler for Raft requests from peers.
     pub raft_service: RaftService,
-    /// Responds to clients.
+    /// The handler for client requests.
     pub client_service: ClientService,
     /// The controller listener's connections.
     pub controllers: ConnectionSet,
     /// Client connections, if this loop serves them itself.
     pub clients: Option<ConnectionSet>,
-    /// What clients' unread responses take.
+    /// The memory budget for responses that clients have not read yet.
     pub answers: Arc<AnswerBudget>,
-    /// Client loops, if there are any.
+    /// The mailboxes of each client loop, if any.
     pub lanes: Vec<ClientLane>,
     /// Links to peers.
     pub peers: Peers,
     /// The log writer.
     pub log: Log,
-    /// The background thread.
+    /// The handle to the background threads.
     pub background: Background,
-    /// Asks from outside for the graceful shutdown, and for a short one.
+    /// The flags through which other threads request a shutdown.
     pub stop: StopRequest,
-    /// How the loop waits.
+    /// Whether the loop spins before sleeping.
     pub wait: WaitKind,
-    /// Appended but not flushed bytes above which senders wait.
+    /// Number of unflushed bytes above which client requests are no longer read.
     pub unflushed_bytes_max: usize,
-    /// What is noticed for the operator.
+    /// The recorder of metrics and status for operators.
     pub observer: Observer,
-    /// Where refused processes are reported.
+    /// The list in which problems with peers are reported to the operator.
     pub problems: Problems,
-    /// Where the id of the cluster is to be stored, if this node has none.
+    /// The directory in which to store the cluster id, if the node has none yet.
     pub open_cluster: OpenCluster,
 }
 
-/// The raft loop.
+/// The event loop that owns a node's replica and performs its I/O.
 pub struct RaftLoop {
     ring: Ring,
     clock: Clock,
@@ -126,13 +142,13 @@ pub struct RaftLoop {
     raft_service: RaftService,
     controllers: ConnectionSet,
     clients: Option<ConnectionSet>,
-    /// What clients' unread responses take.
+    /// The memory budget for responses that clients have not read yet.
     unread: Arc<AnswerBudget>,
     lanes: Vec<ClientLane>,
     lane_responses: Vec<Vec<Answer>>,
-    /// Turns in which client loops were served.
+    /// A round-robin counter that selects the client loop to serve first.
     lanes_served: usize,
-    /// The last turn left requests of client loops for the next.
+    /// Whether the last iteration hit its limit on client requests, so that more may be waiting.
     has_more_requests: bool,
     peers: Peers,
     peer_events: Vec<PeerEvent>,
@@ -150,15 +166,16 @@ pub struct RaftLoop {
     lockout: Option<lockout::Lockout>,
     failure: Option<LoopError>,
     state: Option<Box<state::State>>,
-    /// Why the state machine, or its lack, stops this node.
+    /// The reason for stopping, if the state machine has failed or the log requires one that is
+    /// missing.
     refusal: Option<String>,
     completions: Vec<Completion>,
-    /// The last completions concern more than the log writer.
+    /// Whether the latest completions require running the member, and not just the log writer.
     has_news: bool,
 }
 
 impl RaftLoop {
-    /// A loop of these parts. A replica that knows its history needs the `history_writer`.
+    /// Creates the loop. `history_writer` is required if the replica tracks its log history.
     pub(crate) fn start(
         parts: Parts,
         history_writer: Option<HistoryWriter>,
@@ -201,33 +218,38 @@ impl RaftLoop {
     /// Runs until the node has shut down.
     ///
     /// # Errors
-    /// If the disk or the ring failed.
+    /// Fails if the disk or the ring failed.
     pub fn run(self) -> Result<(), LoopError> {
         self.run_with(None).map(drop)
     }
 
-    /// The same with a state machine. Returns the reason if that, or its lack, has stopped it.
+    /// Runs until shutdown, with an optional state machine. Returns the reason if a failed or
+    /// missing state machine stopped the node.
     pub(crate) fn run_with(
         mut self,
         state: Option<state::State>,
     ) -> Result<Option<String>, LoopError> {
         self.state = state.map(Box::new);
         let mut now = self.clock.read();
-        let (mut last, mut taken) = (LastRequests::default(), Taken::default());
+        let (mut last, mut taken) = (LastRequests::default(), WorkBuffers::default());
         while self.member.stage() != Stage::Done {
             let is_full = self.work(now, &mut last, &mut taken);
             let worked = self.clock.instant();
             self.publish(now, worked, is_full);
-            now = self.wait_for_news(now, worked)?;
+            now = self.wait_for_events(now, worked)?;
         }
         self.close_history();
         self.close_state();
-        self.failure.map_or(Ok(self.refusal), Err)
+        match self.failure {
+            Some(error) => Err(error.root_cause(self.background.dir_watch())),
+            None => Ok(self.refusal),
+        }
     }
 
-    /// Everything between two submissions. Returns whether it was a full turn.
+    /// Processes one iteration's input and output. Returns whether it was a full iteration, which
+    /// includes housekeeping.
     #[inline(always)]
-    fn work(&mut self, now: Now, last: &mut LastRequests, taken: &mut Taken) -> bool {
+    fn work(&mut self, now: Now, last: &mut LastRequests, taken: &mut WorkBuffers) -> bool {
         if self.background.has_results() {
             self.take_background_results(now);
         }
@@ -237,7 +259,7 @@ impl RaftLoop {
         self.forget_gone(now);
         self.member.service.set_room(self.unread.room());
         self.serve_peers(now, &mut last.peers);
-        self.obey_guard(now);
+        self.sync_access_control(now);
         let now = self.serve_clients(now, &mut last.clients, taken);
         if self.state.is_some() {
             self.serve_state(now);
@@ -251,13 +273,17 @@ impl RaftLoop {
         let is_full = self.member.end_turn(now);
         self.carry_out(now, taken);
         if is_full {
-            self.finish_full_turn(now);
+            self.finish_full_iteration(now);
         }
         is_full
     }
 
     #[inline(never)]
-    fn finish_full_turn(&mut self, now: Now) {
+    fn finish_full_iteration(&mut self, now: Now) {
+        // A follower can exit between two Fetches. If its leader missed that, it would take the
+        // restarted follower for a copy. Links to other roles are idle while their process lives.
+        let leads = self.member.replica.raft().role() == quorate_raft::Role::Leader;
+        self.controllers.report_every_close(leads);
         self.store_history(now);
         self.report_processes(now);
         self.report_addresses(now);
@@ -266,7 +292,7 @@ impl RaftLoop {
         self.check_plain_log(now);
     }
 
-    /// Whether something was left for the next turn that can be done in it.
+    /// Returns whether work is ready, so that the loop must not sleep.
     fn has_more_work(&self) -> bool {
         let clients = self.clients.as_ref();
         self.peers.has_events()
@@ -279,12 +305,12 @@ impl RaftLoop {
                 .any(|responses| !responses.is_empty())
     }
 
-    /// Whether senders have to wait for the disk.
+    /// Returns whether client requests are paused because too many bytes are unflushed.
     fn is_held_back(&self) -> bool {
         self.member.replica.unflushed_bytes() > self.unflushed_bytes_max
     }
 
-    /// The node must end.
+    /// Records a fatal error and starts shutting down.
     fn fail(&mut self, now: Now, error: LoopError) {
         self.failure.get_or_insert(error);
         self.member.fail(now);
@@ -446,7 +472,7 @@ impl RaftLoop {
     #[inline(never)]
     fn take_other_news(&mut self, now: Now) {
         self.member.replica.needs_full_turn();
-        // The core must know who responds for its peers before it gets their responses.
+        // The core must learn a peer's process identity before it sees that peer's responses.
         for (peer, process) in self.peers.take_introductions() {
             self.member.replica.on_introduced(now, peer, &process);
         }
@@ -467,6 +493,10 @@ impl RaftLoop {
 
     fn tick_connections(&mut self, now: Now) {
         self.peers.on_tick(now.instant);
+        if self.peers.are_names_due(now.instant) {
+            let voters = self.member.replica.raft().located_voters();
+            self.peers.check_names(&mut self.ring, now.instant, &voters);
+        }
         self.controllers.on_tick(&mut self.ring, now.instant);
         for (connection, bytes) in self.controllers.take_progress() {
             let replica = &mut self.member.replica;
@@ -477,7 +507,8 @@ impl RaftLoop {
         }
     }
 
-    /// Pushes what is to be submitted: responses and sends first, then the disk.
+    /// Queues pending I/O on the ring: network sends first, then disk writes, then pieces of large
+    /// responses.
     fn submit(&mut self, now: Now, worked: Instant) {
         let ring = &mut self.ring;
         self.controllers.flush(ring);

@@ -18,33 +18,33 @@ use std::time::Duration;
 use bytes::Bytes;
 
 /// How long a voter may take for each response.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of a snapshot that are asked for at once.
+/// Number of snapshot bytes to fetch per request.
 const PIECE_BYTES: i32 = 1024 * 1024;
 
-/// A segment to repair.
+/// A background job that repairs a segment from other voters' copies.
 #[derive(Debug)]
 pub struct RepairTask {
-    /// Which.
+    /// The segment to repair.
     pub repair: SegmentRepair,
-    /// Where the other voters are.
+    /// The addresses of the other voters.
     pub others: Vec<Endpoint>,
-    /// This node's.
+    /// This node's identity.
     pub identity: Arc<Identity>,
 }
 
-/// What came of a [`RepairTask`].
+/// The result of a [`RepairTask`].
 #[derive(Debug)]
 pub struct RepairDone {
-    /// The segment.
+    /// The repair that was attempted.
     pub repair: SegmentRepair,
-    /// Whether it is whole.
+    /// The outcome of the repair.
     pub result: Result<Repaired, StorageError>,
 }
 
 impl RepairTask {
-    /// Carries it out. Blocks.
+    /// Runs the repair, blocking on network and disk I/O.
     pub(crate) fn carry_out(self, security: &ClientSecurity) -> RepairDone {
         let mut others =
             OtherVoters::new(self.repair.dir(), &self.others, &self.identity, security);
@@ -54,15 +54,15 @@ impl RepairTask {
     }
 }
 
-/// Asks other voters for their copies, one after the other.
+/// A source of records and snapshots for repairs, which tries the other voters in sequence.
 pub(crate) struct OtherVoters<'a> {
     endpoints: &'a [Endpoint],
     identity: &'a Identity,
     security: &'a ClientSecurity,
-    /// Names the history of the log, so that nodes of another history refuse. Nobody is asked if
-    /// the history cannot be read.
+    /// The local log's history stamp, which makes nodes with another history reject the request. If
+    /// it is unreadable, no request is sent.
     stamp: Option<Stamp>,
-    /// The voter that is asked first, and the connection to it.
+    /// Index of the voter to try first, which `client` is connected to.
     current: usize,
     client: Option<BlockingClient>,
     has_responded: bool,
@@ -71,7 +71,7 @@ pub(crate) struct OtherVoters<'a> {
 }
 
 impl<'a> OtherVoters<'a> {
-    /// For the log in `dir`.
+    /// Creates a repair source for the log in `dir`.
     pub(crate) fn new(
         dir: &Path,
         endpoints: &'a [Endpoint],
@@ -96,7 +96,7 @@ impl<'a> OtherVoters<'a> {
         }
     }
 
-    /// Whether any of them has ever responded.
+    /// Returns whether any voter has responded so far.
     pub(crate) fn has_responded(&self) -> bool {
         self.has_responded
     }
@@ -105,7 +105,7 @@ impl<'a> OtherVoters<'a> {
         stamp_request(&mut request, Some(self.stamp?));
         let Endpoint { host, port } = self.endpoints.get(self.current)?;
         let name = "quorate-repair";
-        let open = || BlockingClient::connect(host, *port, name, PATIENCE, self.security);
+        let open = || BlockingClient::connect(host, *port, name, TIMEOUT, self.security);
         let mut client = self.client.take().or_else(|| open().ok())?;
         let response = client.ask(&request).ok()?;
         self.client = Some(client);
@@ -129,7 +129,7 @@ impl<'a> OtherVoters<'a> {
         self.client = None;
     }
 
-    /// The first result that `ask` gets from a voter.
+    /// Calls `ask` for each voter until one returns a result.
     fn ask_each<T>(&mut self, ask: impl Fn(&mut Self) -> Option<T>) -> Option<T> {
         for _ in 0..self.endpoints.len() {
             match ask(self) {
@@ -185,7 +185,7 @@ impl OtherCopies for OtherVoters<'_> {
         if position > 0 {
             return self.fetch_piece(end, position);
         }
-        // The snapshot of the voter before may be damaged.
+        // The previous voter's snapshot may be damaged.
         self.turn_to_next();
         self.ask_each(|others| others.fetch_piece(end, 0))
     }

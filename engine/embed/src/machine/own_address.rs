@@ -1,12 +1,13 @@
-//! Warns when this node does not listen where `controller.quorum.voters` puts its id: the other
-//! voters reach another process there, or none. A copied configuration looks like that.
+//! Warns if this node does not listen at its address in `controller.quorum.voters`, which is
+//! typical of a copied configuration.
 
-use crate::crew;
+use crate::thread_group;
 use quorate_config::ServerConfig;
 use quorate_raft::Endpoint;
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 
-/// Compares the two. The look-up of names may take long, so it has a thread of its own.
+/// Warns if the controller listener does not match this node's entry in the voter list. Runs on a
+/// separate thread because DNS may be slow.
 pub fn warn_of_own_address(config: &ServerConfig) {
     let own = config.voters.get(config.node_id);
     let Some(voter) = own.filter(|voter| voter.endpoint.is_known()) else {
@@ -25,10 +26,11 @@ pub fn warn_of_own_address(config: &ServerConfig) {
         }
     };
     // Without the thread there is no warning, and nothing else is lost.
-    let _ = crew::spawn("address", look);
+    let _ = thread_group::spawn("address", look);
 }
 
-/// What keeps a node that listens at `bound` from being reached at `listed`.
+/// Explains why a node bound to `bound` is unreachable at `listed`, or returns `None` if no
+/// mismatch is found.
 fn difference(
     listed: &Endpoint,
     bound: &Endpoint,

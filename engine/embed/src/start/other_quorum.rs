@@ -1,8 +1,9 @@
-//! Refuses the directory of another quorum before the log is opened.
+//! Rejects a data directory from another quorum before the log is opened.
 //!
-//! A running node notices this too, but only from the voters in its own log. A directory with a
-//! quorum of one has none to ask, and would serve its records at this node's address. A directory
-//! that is where its log has it belongs here, and the list is out of date.
+//! A running node detects this only through the voters in its own log. A directory from a
+//! single-voter quorum has no one to ask, and would serve its records at this node's address.
+//! However, if the log lists this node at its current address, the directory is assumed correct and
+//! the configured peers outdated.
 
 use super::error::ServerError;
 use crate::loops::raft_loop::LoopError;
@@ -21,13 +22,14 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The start waits this long for nodes that hang. Nodes that are down refuse at once.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// Timeout for querying peers at startup. Only hung nodes take this long.
+const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Asks the other listed nodes for their cluster. One that has `cluster_id` ends the check.
+/// Compares `cluster_id` with that of the configured peers, and succeeds as soon as one matches.
 ///
 /// # Errors
-/// At least half of the listed nodes belong to another cluster, and none to this one.
+/// Fails if at least half of the listed nodes belong to another cluster, unless the log has this
+/// node at its current address.
 #[allow(clippy::disallowed_methods)] // no loop runs yet
 pub(super) fn refuse_other_quorum(
     config: &ServerConfig,
@@ -48,7 +50,7 @@ pub(super) fn refuse_other_quorum(
     }
     drop(sender);
     let (begun, mut voters) = (Instant::now(), BTreeSet::new());
-    while let Ok((id, found)) = responses.recv_timeout(PATIENCE.saturating_sub(begun.elapsed())) {
+    while let Ok((id, found)) = responses.recv_timeout(TIMEOUT.saturating_sub(begun.elapsed())) {
         match found {
             Some(found) if found == cluster_id => return Ok(()),
             Some(_) => _ = voters.insert(id),
@@ -62,8 +64,8 @@ pub(super) fn refuse_other_quorum(
     Err(LoopError::WrongCluster { cluster_id, voters }.into())
 }
 
-/// Whether the log has this node at its present address. An only voter that lists others may still
-/// be left over from a trial on this machine.
+/// Returns whether the log lists this node at its current address. A single-voter log does not
+/// count if voters are configured, because it may be left over from a trial.
 fn is_in_its_place(config: &ServerConfig) -> bool {
     let listener = config.raft_listener();
     let sets = voters_of_damaged_log(&FileDisk, &config.topic_dir());
@@ -79,7 +81,7 @@ fn is_in_its_place(config: &ServerConfig) -> bool {
 fn cluster_at(endpoint: &Endpoint, security: &ClientSecurity) -> Option<String> {
     let Endpoint { host, port } = endpoint;
     let mut client =
-        BlockingClient::connect(host, *port, "quorate-start", PATIENCE, security).ok()?;
+        BlockingClient::connect(host, *port, "quorate-start", TIMEOUT, security).ok()?;
     let request = ApiRequest::DescribeCluster(DescribeClusterRequest {
         endpoint_type: ENDPOINT_TYPE_CONTROLLER,
         ..Default::default()

@@ -1,11 +1,12 @@
-//! Which loop runs on which thread, ring and CPU.
+//! Assigns the event loops to threads, rings and CPUs.
 
-use crate::crew;
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
-use crate::loops::raft_loop::{Log, WaitKind, tags};
+use crate::loops::raft_loop::{Log, tags};
+use crate::loops::wait::WaitKind;
 use crate::machine::mount::may_block_in_writes;
 use crate::start::error::ServerError;
+use crate::thread_group;
 use quorate_config::{Cores, IoEngine, ServerConfig};
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{Histogram, LogMetrics};
@@ -21,17 +22,17 @@ use std::time::Duration;
 /// into 4 ms when they share a CPU with the disk's interrupts.
 const SPIN: Duration = Duration::from_micros(30);
 
-/// Operations of a loop that may be in flight at once.
+/// Submission queue size of the raft and client loops.
 const RING_ENTRIES: u32 = 4096;
 
-/// How to wake a ring that another thread opened, or why there is none.
+/// The result of opening a ring on another thread: its waker, or the error.
 pub(super) type MadeRing = Result<Waker, RingError>;
 
-/// Which loop runs where, on what its ring stands, and how loops wait.
+/// The thread layout, I/O engine and wait strategy of a node's loops.
 #[derive(Clone, Debug)]
 pub(super) struct Placement {
     engine: Engine,
-    /// `io.engine=auto`: a ring that lacks locked memory runs on threads instead.
+    /// Whether a ring may fall back to threads if locked memory runs out (`io.engine=auto`).
     may_fall_back: bool,
     without: Option<Facility>,
     flush_method: FlushMethod,
@@ -39,12 +40,13 @@ pub(super) struct Placement {
     client_loops: usize,
     pub(super) wait: WaitKind,
     cpus: Vec<usize>,
-    /// The start of a write can wait for the disk.
+    /// Whether submitting a write may block on the disk.
     may_block_in_writes: bool,
 }
 
 impl Placement {
-    /// `auto` splits only where every loop gets a core of its own and one is left for the rest.
+    /// Derives the layout from the configuration. With `auto`, the log gets its own thread only on
+    /// four or more cores.
     pub(super) fn of(config: &ServerConfig, engine: Engine, flush_method: FlushMethod) -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let split = match config.cores {
@@ -105,7 +107,7 @@ impl Placement {
         }
     }
 
-    /// Locked memory that all rings of the node need on io_uring.
+    /// Returns the locked memory that all of the node's rings need on io_uring.
     fn locked_bytes(&self) -> u64 {
         let of_log = self.disk_ring(LogLoop::RING_ENTRIES).locked_bytes();
         let of_log = if self.split { of_log } else { 0 };
@@ -122,7 +124,7 @@ impl Placement {
         }
     }
 
-    /// For the loop that writes the log.
+    /// Returns the ring configuration for the loop that writes the log.
     fn disk_ring(&self, entries: u32) -> RingConfig {
         RingConfig {
             disk_threads: self.flush_method.needs_disk_threads(),
@@ -133,14 +135,14 @@ impl Placement {
     /// Opens a client loop's ring on the calling thread, and sends the waker to the thread that
     /// waits for it.
     pub(super) fn open_client_ring(&self, made: &SyncSender<MadeRing>) -> Option<Ring> {
-        self.open_and_tell(&self.ring(RING_ENTRIES), made)
+        self.open_and_report(&self.ring(RING_ENTRIES), made)
     }
 
-    fn open_and_tell(&self, config: &RingConfig, made: &SyncSender<MadeRing>) -> Option<Ring> {
+    fn open_and_report(&self, config: &RingConfig, made: &SyncSender<MadeRing>) -> Option<Ring> {
         match self.open(config) {
             Ok(ring) => {
                 let waker = ring.waker();
-                crew::wake_at_end(move || waker.wake());
+                thread_group::wake_at_end(move || waker.wake());
                 let _ = made.send(Ok(ring.waker()));
                 Some(ring)
             }
@@ -151,7 +153,7 @@ impl Placement {
         }
     }
 
-    /// The CPUs that the loops are pinned to.
+    /// Returns the CPUs that the loops are pinned to.
     pub(super) fn pinned_cpus(&self) -> Vec<usize> {
         let is_used = |index: &usize| *index < 2 + self.client_loops && (*index != 1 || self.split);
         let used = (0..self.cpus.len()).filter(is_used);
@@ -204,7 +206,7 @@ impl Placement {
         let placement = self.clone();
         spawn("log", move || {
             let config = placement.disk_ring(LogLoop::RING_ENTRIES);
-            let Some(ring) = placement.open_and_tell(&config, &made) else {
+            let Some(ring) = placement.open_and_report(&config, &made) else {
                 return;
             };
             let Ok(commands) = commands_in.recv() else {
@@ -242,5 +244,5 @@ pub(super) fn spawn(
     name: &'static str,
     run: impl FnOnce() + Send + 'static,
 ) -> Result<(), ServerError> {
-    crew::spawn(name, run).map_err(ServerError::os("start a thread"))
+    thread_group::spawn(name, run).map_err(ServerError::os("start a thread"))
 }

@@ -1,4 +1,5 @@
-//! The node's ports: taken before the log is opened, served after.
+//! The node's listening sockets, which are bound before the log is opened and accept connections
+//! afterwards.
 
 use crate::start::error::ServerError;
 use quorate_config::{Listener, ServerConfig};
@@ -10,22 +11,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
-/// How often a busy port is tried again, and how long after: for half a second together, so that a
-/// node can be started the moment another one was killed, and a port that is really taken is told.
+/// Number of retries for a port in use. They last half a second in total, which allows a restart
+/// right after a kill but still reports real conflicts promptly.
 const BUSY_PORT_TRIES: u32 = 50;
 const BUSY_PORT_PAUSE: Duration = Duration::from_millis(10);
 
-/// Connections that may wait to be accepted; the kernel has a limit of its own (somaxconn).
+/// The listen backlog, which the kernel caps at `somaxconn`.
 const BACKLOG: i32 = 4096;
 
-/// The sockets of some listeners. A listener has one for each address of its host.
+/// The bound sockets of a set of listeners, one per resolved address.
 pub(super) struct Ports(Vec<Port>);
 
 struct Port {
     socket: Arc<OwnedFd>,
     address: SocketAddr,
     listener: Listener,
-    /// The place of the listener in the configuration.
+    /// The listener's index in the configuration.
     index: usize,
 }
 
@@ -35,7 +36,7 @@ impl Ports {
         let mut ports = Vec::new();
         for (index, listener) in listeners.iter().enumerate() {
             let failed = |source| cannot_listen(listener, source);
-            for bound in bind_patiently(&listener.bind).map_err(failed)? {
+            for bound in bind_with_retries(&listener.bind).map_err(failed)? {
                 let address = bound.local_addr().map_err(failed)?;
                 // The port refuses until the log is open, so clients ask another node meanwhile.
                 let _ = rustix::net::shutdown(&bound, rustix::net::Shutdown::Read);
@@ -51,7 +52,7 @@ impl Ports {
         Ok(Self(ports))
     }
 
-    /// Takes connections from now on. Many may come at one moment, after a leader change for one.
+    /// Starts listening, with a backlog large enough for the burst after a leader change.
     pub(super) fn listen(&self, kind: &str) -> Result<(), ServerError> {
         for port in &self.0 {
             // Connections of the process before this one may still be ending.
@@ -68,7 +69,7 @@ impl Ports {
         self.0.iter().map(|port| Arc::clone(&port.socket)).collect()
     }
 
-    /// The gate of each socket, from the gate of each listener.
+    /// Returns one security gate per socket, given one per listener.
     pub(super) fn gates(&self, of_listeners: &[Gate]) -> Vec<Gate> {
         let gate = |port: &Port| of_listeners[port.index].clone();
         self.0.iter().map(gate).collect()
@@ -83,8 +84,8 @@ fn cannot_listen(listener: &Listener, source: io::Error) -> ServerError {
     }
 }
 
-/// The sockets of the admin listener; none if it is turned off. `may_move`: several nodes may share
-/// a machine without a setting, so a busy default port gives way to a free one.
+/// Binds the admin listener, if enabled. With `may_move`, a busy default port is replaced by a free
+/// one, so that several nodes can share a machine.
 pub(super) fn listen_for_admin(
     config: &ServerConfig,
     may_move: bool,
@@ -93,7 +94,7 @@ pub(super) fn listen_for_admin(
         return Ok(Vec::new());
     };
     let may_move = may_move && !config.sets_admin_listener();
-    let bound = match bind_patiently(endpoint) {
+    let bound = match bind_with_retries(endpoint) {
         Err(error) if may_move && error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(
                 "{endpoint} is in use, so the admin listener takes a free port. Set admin.listener \
@@ -109,7 +110,7 @@ pub(super) fn listen_for_admin(
     })
 }
 
-/// Fails as the start of a node would, if one of the ports that it was given is in use.
+/// Returns the error that startup would return if a configured port is in use.
 pub(super) fn check_free(config: &ServerConfig) -> Result<(), ServerError> {
     let _controllers = Ports::bind(&config.controller_listeners)?;
     let _clients = Ports::bind(&config.client_listeners)?;
@@ -119,11 +120,10 @@ pub(super) fn check_free(config: &ServerConfig) -> Result<(), ServerError> {
     }
 }
 
-/// Waits a moment for a busy port: the kernel takes the ring of a killed
-/// process down in the background, and with it the listeners that were waiting for connections
-/// there. That was measured to last up to 12 ms after the process itself was gone.
+/// Binds `endpoint`, retrying briefly if the port is in use. The kernel tears down a killed
+/// process's ring asynchronously, which was measured to hold its listeners for up to 12 ms.
 #[allow(clippy::disallowed_methods)] // the node does not run yet
-fn bind_patiently(endpoint: &Endpoint) -> io::Result<Vec<TcpListener>> {
+fn bind_with_retries(endpoint: &Endpoint) -> io::Result<Vec<TcpListener>> {
     let listen = || quorate_ring::bind_all(&endpoint.host, endpoint.port);
     for _ in 0..BUSY_PORT_TRIES {
         match listen() {

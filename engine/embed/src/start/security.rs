@@ -1,7 +1,7 @@
-//! Sets up the security of a node: its guard, and the thread that keeps its files.
+//! Sets up a node's access control and the thread that reloads its security files.
 
 use super::error::ServerError;
-use crate::crew;
+use crate::thread_group;
 use quorate_config::ServerConfig;
 use quorate_problems::Problems;
 use quorate_security::{Guard, Reloader};
@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The guard of this node, after a look at all files that it needs.
+/// Loads and validates the node's certificates, users and ACL rules.
 pub(super) fn open_guard(
     config: &ServerConfig,
     problems: &Problems,
@@ -22,19 +22,20 @@ pub(super) fn open_guard(
     })
 }
 
-/// Starts the thread that loads changed files, if there can be any. `must_load` is set by SIGHUP.
+/// Starts the thread that reloads changed security files. SIGHUP sets `must_load` to force a
+/// reload.
 pub(super) fn start_reloader(guard: &Arc<Guard>, must_load: Arc<AtomicBool>) -> io::Result<()> {
     let mut reloader = Reloader::new(Arc::clone(guard));
 
     let run = move || {
-        while !crew::is_over() {
+        while !thread_group::is_stopping() {
             reloader.turn(|| must_load.swap(false, Ordering::AcqRel));
         }
     };
-    crew::spawn("reloader", run)
+    thread_group::spawn("reloader", run)
 }
 
-/// Names the listeners that others can reach and that encrypt nothing.
+/// Warns about unencrypted listeners that other machines can reach.
 pub(super) fn warn_of_plain_listeners(config: &ServerConfig) {
     let names = config.plain_listeners().join(",");
     if !names.is_empty() {

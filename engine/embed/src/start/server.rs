@@ -1,23 +1,27 @@
-//! One node: checks the host, opens the log, makes the loops and waits for them.
+//! Starts a node and waits for it to stop.
 //!
-//! Start-up goes from what changes nothing to what does: ring, directory, identity, ports are
-//! checked before the log is opened, so that a node that cannot run leaves everything as it was.
+//! Checks come before changes, so that a node that cannot run leaves its log untouched:
+//!
+//! 1. Check the I/O engine, the directory's identity, the file system and the security files.
+//! 2. Lock the directory, bind the ports and start the admin listener.
+//! 3. Recover the log, repairing it from other voters if necessary, and start listening.
+//! 4. On the raft thread, build the replica, start the other threads and run the raft loop.
 
 pub use crate::start::error::ServerError;
 mod settings;
 
-use crate::crew;
 use crate::link::LoopEnd;
 use crate::loops::raft_loop::state::State;
 use crate::machine::file_system::FileSystem;
 use crate::start::directory;
-use crate::start::mending::open_and_mend;
 use crate::start::opened::{Opened, store_history};
 use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
+use crate::start::repair::open_and_repair;
 use crate::start::security::{open_guard, start_reloader};
 use crate::start::warnings::{warn_of_other_name, warn_of_setup};
+use crate::thread_group;
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
     ReplicaKey, StoredState, VotersRecord, start_id,
@@ -61,20 +65,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
 
-/// Buffers that a connection keeps for its next responses are at most so large: of clients there
-/// are many, of peers a few, with large responses.
+/// Maximum size of the response buffer that a client connection keeps for reuse. Peers get more,
+/// because they are few and have large responses.
 const CLIENT_BUFFER_BYTES: usize = 16 * 1024;
 const PEER_BUFFER_BYTES: usize = 256 * 1024;
 
-/// What a node is run for.
+/// The mode in which a node is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Purpose {
-    /// An operator has formatted its directory.
+    /// The node requires a data directory that is already formatted.
     Production,
-    /// Every file system will do. The log names what the file system does not promise.
+    /// The node accepts any file system, and warns about durability risks.
     Trial,
-    /// It formats an empty directory itself, and a quorum that it begins serves conditions.
+    /// The node formats an empty directory itself, and enables conditional writes if it bootstraps
+    /// the quorum.
     #[doc(hidden)]
     Start,
 }
@@ -82,7 +87,7 @@ pub enum Purpose {
 /// Runs a node until its `process` has stopped it.
 ///
 /// # Errors
-/// If it can't start, or had to stop because the disk failed.
+/// Fails if it can't start, or had to stop because the disk failed.
 pub fn run(
     config: ServerConfig,
     purpose: Purpose,
@@ -96,7 +101,8 @@ pub fn run(
     })
 }
 
-/// The same with a state machine. Returns the reason if that, or its lack, has stopped the node.
+/// Runs a node with an optional state machine. Returns the reason if a failed or missing state
+/// machine stopped it.
 pub(crate) fn run_with(
     config: ServerConfig,
     purpose: Purpose,
@@ -119,7 +125,7 @@ pub(crate) fn run_with(
         lock_dir(&config.log_dir)?,
         lock_log_dir(&config.topic_dir())?,
     ]);
-    crew::keep(Arc::clone(&locks));
+    thread_group::keep(Arc::clone(&locks));
     if let Some(LoopEnd { link, .. }) = &state {
         link.guard.get_or_init(|| Arc::clone(&guard));
         link.file_system.get_or_init(|| file_system.clone());
@@ -173,9 +179,16 @@ fn start_admin(sockets: Vec<TcpListener>, pages: Arc<Pages>) -> Result<(), Serve
         let address = socket.local_addr().map_err(os)?;
         tracing::info!("admin listener on http://{address}/");
         let socket = socket.try_clone().map_err(os)?;
-        crew::wake_at_end(move || _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Read));
+        thread_group::wake_at_end(move || {
+            _ = rustix::net::shutdown(&socket, rustix::net::Shutdown::Read)
+        });
     }
-    spawn("admin", pages.serve(sockets, crew::is_over).map_err(os)?)
+    spawn(
+        "admin",
+        pages
+            .serve(sockets, thread_group::is_stopping)
+            .map_err(os)?,
+    )
 }
 
 fn check_file_size_limit(needed: u64) -> Result<(), ServerError> {
@@ -185,7 +198,8 @@ fn check_file_size_limit(needed: u64) -> Result<(), ServerError> {
     }
 }
 
-/// Segments are allocated ahead, so the default size must not fill a small volume.
+/// Returns the segment size. Segments are preallocated, so the size is reduced to fit a small
+/// volume or log size limit.
 fn segment_bytes(config: &ServerConfig) -> u64 {
     let volume = rustix::fs::statvfs(&config.log_dir).ok();
     let volume = volume.filter(|_| !config.sets_segment_bytes());
@@ -222,7 +236,7 @@ struct Node {
     client_listeners: Ports,
     metrics: Arc<Metrics>,
     traffic: Arc<Traffic>,
-    /// The time of each group of the log, from its first write to the end of its flush.
+    /// Histogram of write group latency, from first write to completed flush.
     syncs: Arc<quorate_observe::metrics::Histogram>,
     shared: Shared,
     guard: Arc<Guard>,
@@ -250,11 +264,11 @@ impl Node {
             start_reloader(&self.guard, must_load).map_err(os)?;
         }
         let (inquirer, respondent) = inquiry::inquiry(Arc::clone(&waker));
-        // Before the log is opened, which may take long.
+        // Start the admin listener first, because opening the log may take a long time.
         let pages = self.pages(inquirer, P::log_queue);
         if let Some(LoopEnd { link, .. }) = &self.state {
             link.pages.get_or_init(|| Arc::downgrade(&pages));
-            crew::keep(Arc::clone(&pages));
+            thread_group::keep(Arc::clone(&pages));
         }
         if !admin_listener.is_empty() {
             start_admin(admin_listener, pages)?;
@@ -265,7 +279,7 @@ impl Node {
         quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
             .map_err(RecoveryError::from)?;
         let open = || Opened::read(log_config(config), config.node_id, own, &voters);
-        let opened = open_and_mend(config, &self.identity(), &self.guard.peers(), open)?;
+        let opened = open_and_repair(config, &self.identity(), &self.guard.peers(), open)?;
         let spec = self.state.as_ref().map(|end| &end.link.spec);
         if let Err(reason) = Spec::check(spec, &opened.log.producers) {
             return Ok(Some(format!("{}: {reason}", config.log_dir.display())));
@@ -312,7 +326,7 @@ impl Node {
         Pages::new(admin, traffic, syncs, file_system, log_queue)
     }
 
-    /// The newest snapshot with what it says of producers.
+    /// Loads the producer state of the newest snapshot, if there is one.
     fn whole_snapshot(
         &self,
         newest: Option<SnapshotInfo>,
@@ -326,7 +340,7 @@ impl Node {
         Ok(Some(WholeSnapshot { info, producers }))
     }
 
-    /// The voters that the log names. They count, not the configured ones.
+    /// Converts the voter sets stored in the log, which override the configured voters.
     fn logged_voters(&self, sets: &[LoggedSet]) -> Result<Vec<VotersRecord>, ServerError> {
         let listener = &self.config.raft_listener().name;
         let record = |set: &LoggedSet| {
@@ -354,8 +368,8 @@ impl Node {
         Ok(records)
     }
 
-    /// What this process says of itself to other nodes. `voters`: the configured ones, if they
-    /// count.
+    /// Builds the identity that this process announces to peers. `voters` are the configured
+    /// voters, or empty if the log overrides them.
     fn introduction(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
         Ok(Introduction {
             replica: ReplicaKey::new(self.config.node_id, DirectoryId(self.meta.directory_id)),
@@ -368,7 +382,7 @@ impl Node {
         })
     }
 
-    /// Where clients are sent to reach this node.
+    /// Returns the address advertised to clients.
     fn client_endpoint(&self) -> Option<Endpoint> {
         let first = self.config.client_listeners.first();
         first.map(|listener| listener.advertised.clone())
@@ -379,7 +393,8 @@ impl Node {
         voters.iter().map(|voter| voter.key.id).collect()
     }
 
-    /// The raft thread: makes the rings' users on the thread that runs them.
+    /// Builds the node's components and runs the raft loop. This happens on the raft thread,
+    /// because a ring cannot move between threads.
     fn run_raft_loop(
         mut self,
         opened: Opened,
@@ -436,7 +451,8 @@ impl Node {
             may_lead: !self.guard.is_locked(),
             founding: self.founding(),
             name: self.config.quorum_name().map(quorate_raft::hash_of_name),
-            has_new_addresses: (self.state.as_ref()).is_some_and(|end| end.has_new_addresses),
+            has_new_addresses: self.config.has_new_addresses()
+                || (self.state.as_ref()).is_some_and(|end| end.has_new_addresses),
             notices_silence: self.config.is_fetch_timeout_adaptive(),
             ..StoredState::plain(opened.election, log_state)
         };
@@ -538,7 +554,8 @@ impl Node {
         Ok(result?)
     }
 
-    /// The connections to the listeners of a kind. A node that has nothing to check has no gates.
+    /// Creates the connection set for listeners of `kind`. Security gates are omitted if there is
+    /// nothing to check.
     fn connections(&self, kind: ListenerKind, tag: u8, limits: SetLimits) -> ConnectionSet {
         let clients = self.config.client_listeners.len();
         let ports = match kind {
@@ -585,7 +602,7 @@ impl Node {
                 };
                 let looped =
                     ClientLoop::serve(ring, clock, connections, unread, lane, stop, wait, metrics);
-                // Its listeners would take clients in and never serve them.
+                // Stop the node, or clients would connect and never be served.
                 if let Err(error) = looped.run() {
                     panic!("the ring of a client loop failed: {error}");
                 }

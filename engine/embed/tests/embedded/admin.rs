@@ -1,12 +1,14 @@
-//! The calls that administer and watch a quorum. None needs a runtime.
+//! Tests the calls that administer and monitor a quorum. None of them needs an async runtime.
 
-use crate::quorum::{Quorum, add, count, counter, leader, metric, until};
+use crate::quorum::{Quorum, add, commit, count, counter, leader, metric, when_available};
 use quorate_engine::{Error, Fault, Node};
+use quorate_testbed::wait_for;
 
 #[test]
 fn a_wait_for_the_status_ends_at_each_change_and_at_the_stop() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
+    quorum.wait_for_bootstrap([0]);
     let mut status = node.status();
     while !status.leads || !status.health.is_current {
         status = node.status_change(&status).wait().unwrap();
@@ -26,10 +28,10 @@ fn each_node_sees_its_peers_and_a_stopped_one_is_unreachable() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
     nodes.push(Node::start(quorum.joining(3), counter(None)).unwrap());
-    let end = nodes[3].propose("+1").wait().unwrap().offset + 1;
+    let end = commit(&nodes[3], "+1").offset + 1;
     for node in &nodes {
-        let peers = until("all reports", || {
-            let peers = node.peers().wait().unwrap();
+        let peers = wait_for("all reports", || {
+            let peers = when_available(|| node.peers()).unwrap();
             let are_current = peers.iter().all(|peer| {
                 (peer.is_reachable, peer.fault, peer.version) == (true, None, Some(1))
                     && peer.applied.min(peer.log_end) >= Some(end)
@@ -41,8 +43,8 @@ fn each_node_sees_its_peers_and_a_stopped_one_is_unreachable() {
         assert_eq!(peers.iter().filter(|peer| peer.leads).count(), 1);
     }
     drop(nodes.remove(1));
-    until("its absence", || {
-        (!nodes[0].peers().wait().unwrap()[1].is_reachable).then_some(())
+    wait_for("its absence", || {
+        (!when_available(|| nodes[0].peers()).unwrap()[1].is_reachable).then_some(())
     });
 }
 
@@ -52,7 +54,7 @@ fn any_node_moves_the_leadership_to_any_voter() {
     let nodes = quorum.start_all();
     leader(&nodes);
     for (caller, target) in [(0, 1), (1, 2), (1, 2), (2, 0), (1, 1)] {
-        nodes[caller].transfer_leadership(target).wait().unwrap();
+        when_available(|| nodes[caller].transfer_leadership(target)).unwrap();
         assert_eq!(nodes[caller].status().leader, Some(target));
     }
     let stranger = nodes[0].transfer_leadership(7).wait();
@@ -85,7 +87,7 @@ fn the_voters_change_and_a_wrong_list_changes_nothing() {
 fn a_snapshot_on_request_is_on_the_disks_and_is_restored() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
-    let last = nodes[0].propose("+1").wait().unwrap().offset;
+    let last = commit(&nodes[0], "+1").offset;
     let follower = (leader(&nodes) + 1) % 3;
     let end = nodes[follower].snapshot_now().wait().unwrap();
     assert!(end > last);
@@ -96,7 +98,7 @@ fn a_snapshot_on_request_is_on_the_disks_and_is_restored() {
             .any(|path| path.to_string_lossy().contains(&format!("{end:020}")))
     };
     assert!(has_file(follower as u16));
-    until("the other snapshots", || (0..3).all(has_file).then_some(()));
+    wait_for("the other snapshots", || (0..3).all(has_file).then_some(()));
     drop(nodes.remove(0));
     let restarted = quorum.start(0, None);
     let seen = restarted.read_stale(|state| (state.count, state.restores));
@@ -109,8 +111,8 @@ fn metrics_need_neither_a_listener_nor_a_leader() {
     let first = quorum.start(0, None);
     assert_eq!(metric(&first, "quorate_state_applied_offset"), 0);
     let _second = quorum.start(1, None);
-    let offset = first.propose("+1").wait().unwrap().offset.cast_signed();
-    until("the offset", || {
+    let offset = commit(&first, "+1").offset.cast_signed();
+    wait_for("the offset", || {
         (metric(&first, "quorate_state_applied_offset") > offset).then_some(())
     });
     first.stop().wait().unwrap();

@@ -1,40 +1,42 @@
-//! Proposals follow the speed of `apply`, and a stop lets them finish.
+//! Tests that a slow `apply` throttles proposals, and that a stop lets in-flight calls finish.
 
-use crate::quorum::{Counter, Quorum, add, count, leader, until};
+use crate::quorum::{Counter, Quorum, add, count, leader, when_available, with_long_timeout};
 use quorate_engine::{Error, Fault, Node};
+use quorate_testbed::wait_for;
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// Starts a voter for each time of `apply`, and waits until all have caught up.
+/// Starts three voters with the given `apply` delays, and waits until the leader knows that all
+/// have caught up. Only such voters throttle proposals.
 fn start(quorum: &Quorum, delays_ms: [u64; 3]) -> Vec<Node<Counter>> {
-    let start = |(id, ms)| {
-        let state = Counter {
-            delay: Duration::from_millis(ms),
-            ..Counter::default()
-        };
-        // A busy machine must cause no election, because a new leader knows no paces at first.
-        let config = quorum.config(id).format_if_empty();
-        Node::start(
-            config.set("controller.quorum.fetch.timeout.ms", 4000),
-            state,
-        )
-        .unwrap()
-    };
-    let nodes = Vec::from_iter((0..).zip(delays_ms).map(start));
-    nodes.iter().for_each(|node| assert_eq!(count(node), 0));
-    // Each node tells the leader within a second that it has caught up.
-    #[allow(clippy::disallowed_methods)] // no loop runs on this thread
-    std::thread::sleep(Duration::from_millis(1500));
+    let nodes = quorum.start_all_with(|id| Counter {
+        delay: Duration::from_millis(delays_ms[usize::from(id)]),
+        ..Counter::default()
+    });
+    for node in &nodes {
+        assert_eq!(count(node), 0);
+        wait_for("a current state", || node.health().is_current.then_some(()));
+    }
+    // A snapshot extends the log without a command. A report that includes its offset was sent
+    // after the node had caught up.
+    let end = when_available(|| nodes[0].snapshot_now()).unwrap();
+    wait_for("the reports to the leader", || {
+        let peers = when_available(|| nodes[0].peers()).unwrap();
+        peers
+            .iter()
+            .all(|peer| peer.applied >= Some(end))
+            .then_some(())
+    });
     nodes
 }
 
-/// Floods the first node with 30 s of work for the last one.
+/// Floods node 0 with 30 s of work for the slow nodes, and asserts that the backlog stays bounded.
 fn assert_flood_is_slowed(delays_ms: [u64; 3], leader: i32) {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, delays_ms);
-    nodes[0].transfer_leadership(leader).wait().unwrap();
-    until("the reports to the new leader", || {
-        let peers = nodes[0].peers().wait().unwrap();
+    when_available(|| nodes[0].transfer_leadership(leader)).unwrap();
+    wait_for("the reports to the new leader", || {
+        let peers = when_available(|| nodes[0].peers()).unwrap();
         peers
             .iter()
             .all(|peer| peer.applied.is_some())
@@ -80,11 +82,12 @@ fn a_fast_follower_does_not_run_away_from_a_slow_majority() {
 fn one_slow_follower_slows_nobody_and_its_local_reads_pass_its_backlog() {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, [0, 0, 100]);
-    nodes[0].transfer_leadership(0).wait().unwrap();
-    let calls = Vec::from_iter((0..6000).map(|turn| nodes[turn % 2].propose("+1")));
+    when_available(|| nodes[0].transfer_leadership(0)).unwrap();
+    let calls =
+        Vec::from_iter((0..6000).map(|turn| nodes[turn % 2].propose(with_long_timeout("+1"))));
     calls.into_iter().for_each(|call| _ = call.wait().unwrap());
     assert_eq!(count(&nodes[1]), 6000);
-    until("its backlog", || {
+    wait_for("its backlog", || {
         (nodes[2].status().committed > 6000).then_some(())
     });
     let seen = nodes[2].read_stale(|state| state.count).wait().unwrap();
@@ -96,8 +99,9 @@ fn a_new_quorum_sends_few_commands_before_it_has_timed_one() {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, [2000, 2000, 2000]);
     let before = nodes[0].status().committed;
-    let calls = Vec::from_iter((0..100).map(|_| nodes[0].propose("+1")));
-    calls.into_iter().next().unwrap().wait().unwrap();
+    let first = nodes[0].propose(with_long_timeout("+1"));
+    let _others = Vec::from_iter((1..100).map(|_| nodes[0].propose("+1")));
+    first.wait().unwrap();
     assert!(nodes[0].status().committed < before + 20);
 }
 
@@ -107,12 +111,12 @@ fn a_flood_of_local_reads_leaves_apply_its_time() {
     let node = quorum.start(0, None);
     add(&node);
     let slow = |state: &Counter| {
-        #[allow(clippy::disallowed_methods)] // no loop runs on this thread
+        #[allow(clippy::disallowed_methods)] // the delay is an input, and blocks no event loop
         std::thread::sleep(Duration::from_millis(10));
         state.count
     };
     let reads = Vec::from_iter((0..400).map(|_| node.read_stale(slow)));
-    let calls = Vec::from_iter((0..300).map(|_| node.propose("+1")));
+    let calls = Vec::from_iter((0..300).map(|_| node.propose(with_long_timeout("+1"))));
     calls.into_iter().for_each(|call| _ = call.wait().unwrap());
     assert_eq!(reads.into_iter().last().unwrap().wait(), Ok(301));
 }
@@ -147,8 +151,8 @@ fn a_node_that_replays_is_not_current_and_passes_a_leadership_on() {
         ..Counter::default()
     };
     let replaying = Node::start(quorum.config(2), slow).unwrap();
-    until("its leader", || replaying.status().leader);
-    until("its replay", || {
+    wait_for("its leader", || replaying.status().leader);
+    wait_for("its replay", || {
         (replaying.status().applied > 5).then_some(())
     });
     let health = replaying.health();
@@ -157,14 +161,14 @@ fn a_node_that_replays_is_not_current_and_passes_a_leadership_on() {
         (false, Some(Fault::Behind))
     );
 
-    // It may give the leadership back before the call has seen it lead.
+    // The result is ignored, because node 2 may pass the leadership on before the call notices.
     let epoch = nodes[0].status().epoch;
     drop(nodes[0].transfer_leadership(2));
-    until("another leader", || {
+    wait_for("another leader", || {
         let leads = |node: &Node<Counter>| node.status().leads && node.status().epoch > epoch;
         nodes.iter().any(leads).then_some(())
     });
-    assert_eq!(nodes[1].ask_leader("").wait().unwrap(), b"300");
+    assert_eq!(when_available(|| nodes[1].ask_leader("")).unwrap(), b"300");
     assert!(!replaying.health().is_current);
 }
 
@@ -176,7 +180,7 @@ fn a_stop_lets_the_calls_in_flight_finish() {
     nodes.swap(0, place);
     let mut total = 0;
     for id in [1, 0] {
-        // The leader stops with the one follower that is left.
+        // A follower stops first. Then the leader stops, with only one follower left.
         let node = nodes.remove(id);
         let calls = Vec::from_iter((0..40).map(|_| node.propose("+1")));
         let (read, asked) = (node.read(|state| state.count), node.ask_leader(""));

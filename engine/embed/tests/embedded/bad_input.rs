@@ -1,12 +1,12 @@
-//! Each mistake of a program gets an error value with the cause, and loses nothing.
+//! Tests that misuse of the API returns an error that names the cause, and loses no data.
 
-use crate::quorum::{Counter, Flaw, Quorum, add, count, counter};
+use crate::quorum::{Counter, Flaw, Quorum, add, commit, count, counter, when_available};
 use quorate_engine::{Committed, Config, Error, Node, Snapshot, StateMachine};
 use std::io;
 use std::net::TcpListener;
 
 fn assert_refused(config: Config, state: impl StateMachine, words: &str) {
-    let served = Node::start(config, state).and_then(|node| node.read(|_| ()).wait());
+    let served = Node::start(config, state).and_then(|node| when_available(|| node.read(|_| ())));
     let cause = served.unwrap_err().to_string();
     assert!(cause.contains(words), "{cause}");
 }
@@ -29,10 +29,10 @@ fn a_directory_refuses_another_state_and_an_older_version() {
     let quorum = Quorum::of(1);
     let newer =
         || Node::start(quorum.config(0).format_if_empty(), Counter::<2>::default()).unwrap();
-    assert_eq!(newer().propose("+1").wait().unwrap().output, 1);
+    assert_eq!(commit(&newer(), "+1").output, 1);
     assert_refused(quorum.config(0), Other, "counter");
     assert_refused(quorum.config(0), counter(None), "version 2");
-    assert_eq!(newer().propose("+1").wait().unwrap().output, 2);
+    assert_eq!(commit(&newer(), "+1").output, 2);
 }
 
 #[test]

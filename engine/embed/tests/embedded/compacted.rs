@@ -1,7 +1,8 @@
-//! A state that is the latest record of each key.
+//! Tests a compacted state machine, whose snapshot is the latest record of each key.
 
-use crate::quorum::{Quorum, until};
+use crate::quorum::{Quorum, commit, read};
 use quorate_engine::{Committed, Config, Node, Record, Snapshot, StateMachine};
+use quorate_testbed::wait_for;
 use std::collections::BTreeSet;
 use std::io;
 
@@ -36,34 +37,37 @@ impl StateMachine for Keys {
 
 fn put(node: &Node<Keys>, key: &str, value: Option<&[u8]>) {
     let (key, value) = (Some(key.as_bytes().into()), value.map(Into::into));
-    node.propose(Record {
-        key,
-        value,
-        ..Record::default()
-    })
-    .wait()
-    .unwrap();
+    commit(
+        node,
+        Record {
+            key,
+            value,
+            ..Record::default()
+        },
+    );
 }
 
-#[tokio::test]
-async fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
-    // Tombstones wait for each voter, so the replica is an observer.
+#[test]
+fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
+    // Tombstones are kept until all voters have them, so only an observer can miss one.
     let (quorum, network) = Quorum::relayed(1);
     let observer = Config::join(quorum.dir(1), 1, &quorum.address(5), &quorum.address(0));
     let nodes = [quorum.config(0), observer]
         .map(|config| Node::start(config.format_if_empty(), Keys::default()).unwrap());
-    let mut client = nodes[0].client().await.unwrap();
+    quorum.wait_for_bootstrap([0, 1]);
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build().unwrap();
+    let mut client = runtime.block_on(nodes[0].client()).unwrap();
     let setting = [("delete.retention.ms".to_owned(), Some("1".to_owned()))];
-    let compacted = async { while client.change_log_settings(&setting).await.is_err() {} };
-    tokio::time::timeout(std::time::Duration::from_secs(30), compacted)
-        .await
-        .unwrap();
+    wait_for("the new setting", || {
+        runtime.block_on(client.change_log_settings(&setting)).ok()
+    });
     put(&nodes[1], "deleted", Some(b"value"));
     network.cut_off(1, [0]);
     let fill = || put(&nodes[0], "kept", Some(&[0; 20_000]));
     quorum.fill_until_trimmed(0, fill);
     put(&nodes[0], "deleted", None);
-    until("the expiry", || {
+    wait_for("the expiry", || {
         fill();
         let files = quorum.files(0, ".checkpoint");
         let lacks_key = |bytes: Vec<u8>| !bytes.windows(7).any(|key| key == b"deleted");
@@ -76,6 +80,6 @@ async fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
     quorum.fill_until_trimmed(0, fill);
     network.break_connections(1);
     network.heal();
-    let read = nodes[1].read(|state| (state.keys.clone(), state.tombstones));
-    assert_eq!(read.await, Ok(([b"kept".to_vec()].into(), 0)));
+    let seen = read(&nodes[1], |state| (state.keys.clone(), state.tombstones));
+    assert_eq!(seen, ([b"kept".to_vec()].into(), 0));
 }

@@ -1,16 +1,18 @@
-//! An example as a process.
+//! Runs an example binary as a node, and sends it commands through stdin.
 
 use crate::quorum::Quorum;
+use quorate_testbed::Process;
+use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-/// It gets SIGKILL with its value.
-pub struct Example(Child);
+/// A running example, which is killed on drop. Its standard error goes to the node's log.
+pub struct Example(Process);
 
 impl Example {
     pub fn start(name: &str, quorum: &Quorum, id: usize) -> Self {
-        Self::start_in(quorum.dir(0).parent().unwrap(), name, quorum, id)
+        Self::start_in(quorum.cluster.directory(), name, quorum, id)
     }
 
     pub fn start_in(dir: &Path, name: &str, quorum: &Quorum, id: usize) -> Self {
@@ -19,8 +21,10 @@ impl Example {
             .with_file_name(format!("../examples/{name}"));
         let mut command = Command::new(program);
         command.args([id.to_string(), quorum.voters()]);
-        command.current_dir(dir);
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let log = quorum.cluster.messages(id as i32);
+        let log = File::options().create(true).append(true).open(log).unwrap();
+        command.current_dir(dir).stderr(log);
+        let child = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
         Self(child.expect("`cargo test` without a target builds the examples"))
     }
 
@@ -38,7 +42,7 @@ impl Example {
             .unwrap()
     }
 
-    /// The numbers of a response.
+    /// Sends a line, and parses the `N` numbers at the start of the response.
     pub fn numbers<const N: usize>(&mut self, line: &str) -> [u64; N] {
         let response = self.ask(line);
         let numbers = response.split(' ').map_while(|word| word.parse().ok());
@@ -49,11 +53,5 @@ impl Example {
     pub fn kill(&mut self) {
         self.0.kill().unwrap();
         self.0.wait().unwrap();
-    }
-}
-
-impl Drop for Example {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

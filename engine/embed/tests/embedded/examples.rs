@@ -1,7 +1,8 @@
-//! The examples as processes, and the page that shows one.
+//! Tests the example binaries, and that the documentation quotes the counter example exactly.
 
 use crate::example::Example;
-use crate::quorum::{Quorum, until};
+use crate::quorum::Quorum;
+use quorate_testbed::wait_for;
 
 #[test]
 fn the_counter_survives_kills_of_each_node_and_of_all() {
@@ -32,11 +33,11 @@ fn the_controller_fences_a_silent_worker_and_keeps_a_live_one() {
             nodes[0].ask(&format!("register {name}"))
         )
     });
-    until("three partitions each", || {
+    wait_for("three partitions each", || {
         ([&live, &silent].map(|beat| nodes[1].ask(beat).split(',').count()) == [3, 3]).then_some(())
     });
     let all = "[0, 1, 2, 3, 4, 5]";
-    until("the fence", || (nodes[2].ask(&live) == all).then_some(()));
+    wait_for("the fence", || (nodes[2].ask(&live) == all).then_some(()));
     for id in 0..3 {
         nodes[id].kill();
         nodes[id] = start(id);
@@ -66,7 +67,7 @@ fn the_stored_counters_survive_kills_and_restore_nothing_that_their_files_have()
     for killed in [0..1, 1..2, 2..3, 0..3] {
         let (first, [before]) = (killed.start, nodes[0].numbers("get b"));
         nodes[first].tell("add b 20000");
-        until("some of them", || {
+        wait_for("some of them", || {
             (nodes[(first + 1) % 3].numbers("get b") > [before]).then_some(())
         });
         nodes[killed.clone()].iter_mut().for_each(Example::kill);

@@ -1,18 +1,26 @@
-//! How embedded nodes begin: with all voters, on a free port, and inside a test.
+//! Tests bootstrap with `found_with_all`, with port 0, and through `TestQuorum`.
 
-#![allow(clippy::disallowed_methods)] // no loop runs on these threads
+#![allow(clippy::disallowed_methods)] // the delay is an input, and blocks no event loop
 
-use crate::quorum::{Counter, Quorum, add, count, counter, until};
+use crate::quorum::{Counter, Quorum, add, count, counter};
 use quorate_engine::{Config, Error, Node, TestQuorum};
+use quorate_testbed::{MachineLock, capture_embedded_logs, wait_for};
 use std::net::TcpStream;
 use std::time::Duration;
 use std::{fs, thread};
 
-/// An empty node that listened for so long would commit nothing before its test fails.
+/// A fetch timeout so long that the test fails unless the nodes skip the bootstrap wait.
 const NEVER: (&str, u32) = ("controller.quorum.fetch.timeout.ms", 600_000);
+
+/// Captures the logs and takes a share of the machine, which the public `TestQuorum` does not do.
+fn prepare_test_quorum() -> MachineLock {
+    capture_embedded_logs();
+    MachineLock::acquire().unwrap()
+}
 
 #[test]
 fn a_test_quorum_commits_without_listening_first_and_keeps_its_logs() {
+    let _machine = prepare_test_quorum();
     for voters in [1, 3] {
         let slow = |config: Config| config.set(NEVER.0, NEVER.1);
         let mut quorum = TestQuorum::start_with(voters, || counter(None), slow).unwrap();
@@ -29,6 +37,7 @@ fn a_test_quorum_commits_without_listening_first_and_keeps_its_logs() {
 
 #[test]
 fn a_dropped_test_quorum_stops_the_clones_of_its_nodes() {
+    let _machine = prepare_test_quorum();
     let quorum = TestQuorum::start(3, || counter(None)).unwrap();
     let (node, address) = (quorum.node(2).clone(), quorum.node(2).address());
     drop(quorum);
@@ -60,12 +69,13 @@ fn an_only_voter_takes_a_free_port_at_each_start() {
 
 #[test]
 fn voters_that_wait_for_all_begin_no_second_quorum() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_bootstrap_wait();
     let start = |id| {
         let config = quorum.config(id).format_if_empty().found_with_all();
         Node::start(config, counter(None)).unwrap()
     };
     let assert_no_leader = |nodes: &[Node<Counter>]| {
+        // Elapsed time is the input: the bootstrap wait and an election timeout must expire.
         thread::sleep(Duration::from_secs(5));
         assert!(nodes.iter().all(|node| node.status().epoch == 0));
     };
@@ -73,6 +83,7 @@ fn voters_that_wait_for_all_begin_no_second_quorum() {
     assert_no_leader(&nodes);
     nodes.push(start(2));
     assert_eq!(add(&nodes[2]), 1);
+    quorum.wait_for_bootstrap(0..3);
     drop(nodes);
 
     let empty = |id| {
@@ -81,19 +92,20 @@ fn voters_that_wait_for_all_begin_no_second_quorum() {
     };
     let emptied = [empty(0), empty(1)];
     assert_no_leader(&emptied);
-    // The disk of node 0 is found again.
+    // Node 0 gets its original directory back.
     let [lost, emptied] = emptied;
     drop(lost);
     fs::remove_dir_all(quorum.dir(0)).unwrap();
     fs::rename(quorum.dir(10), quorum.dir(0)).unwrap();
     let _others = [start(0), start(2)];
-    until("a leader", || emptied.status().leader);
+    wait_for("a leader", || emptied.status().leader);
     assert_eq!(count(&emptied), 1);
     assert!(!emptied.status().is_voter);
 }
 
 #[test]
 fn a_test_quorum_can_lose_any_node_at_once() {
+    let _machine = prepare_test_quorum();
     for lost in [1, 2, 3] {
         let quorum = TestQuorum::start(3, || counter(None)).unwrap();
         quorum.node(lost).stop().wait().unwrap();

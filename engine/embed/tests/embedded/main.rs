@@ -1,17 +1,20 @@
-//! Nodes inside the test's process, through the public API.
+//! Tests the public API with nodes that are embedded in the test process.
 
 mod admin;
 mod back_pressure;
 mod bad_input;
 mod compacted;
+mod comparisons;
 mod example;
 mod examples;
 mod founding;
+mod http;
 mod mistakes;
 mod names;
 mod partitions;
 mod proposals;
 mod quorum;
+mod readiness;
 mod states;
 mod upgrades;
 mod voters;

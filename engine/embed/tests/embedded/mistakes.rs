@@ -1,9 +1,11 @@
-//! An ordinary mistake in a program stops no more nodes than it must.
+//! Tests that common bugs in a state machine stop no more nodes than necessary.
 
+use crate::comparisons::{assert_survives_majority, check_states, wait_for_agreement};
 use crate::quorum::{
-    Counter, FLAW, Flaw, Quorum, add, check_states, count, counter, leader, metric, until,
+    FLAW, Flaw, Quorum, add, commit, count, counter, leader, metric, when_available,
 };
 use quorate_engine::{Committed, Error, Fault, Node, Save, Snapshot, StateMachine};
+use quorate_testbed::wait_for;
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::channel;
@@ -15,11 +17,11 @@ fn a_panic_in_on_request_fails_that_request_and_stops_no_node() {
     let quorum = Quorum::of(3);
     let nodes = quorum.start_all();
     for node in &nodes {
-        let Err(Error::Invalid(cause)) = node.ask_leader(FLAW).wait() else {
+        let Err(Error::Invalid(cause)) = when_available(|| node.ask_leader(FLAW)) else {
             panic!("the request has not failed");
         };
         assert_eq!(cause, "on_request panicked: on purpose");
-        assert_eq!(node.ask_leader("").wait().unwrap(), b"0");
+        assert_eq!(when_available(|| node.ask_leader("")).unwrap(), b"0");
     }
     assert_eq!(Vec::from_iter(nodes.iter().map(add)), [1, 2, 3]);
 }
@@ -39,7 +41,7 @@ fn a_panic_in_save_is_a_failed_snapshot_and_the_log_keeps_its_records() {
     add(&node);
     let cause = node.snapshot_now().wait().unwrap_err().to_string();
     assert!(cause.contains("Save panicked: on purpose"), "{cause}");
-    until("the fault", || {
+    wait_for("the fault", || {
         (node.health().fault == Some(Fault::SnapshotsFail)).then_some(())
     });
     assert_eq!(add(&node), 2);
@@ -49,8 +51,8 @@ fn a_panic_in_save_is_a_failed_snapshot_and_the_log_keeps_its_records() {
 
 #[test]
 fn an_unwanted_result_is_not_dropped_by_the_raft_loop() {
-    struct Telling(std::sync::mpsc::Sender<Option<String>>);
-    impl Drop for Telling {
+    struct ReportsDrop(std::sync::mpsc::Sender<Option<String>>);
+    impl Drop for ReportsDrop {
         fn drop(&mut self) {
             let name = std::thread::current().name().map(str::to_owned);
             self.0.send(name).unwrap();
@@ -59,14 +61,15 @@ fn an_unwanted_result_is_not_dropped_by_the_raft_loop() {
     }
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
-    let ((release, gate), (tell, told)) = (channel::<()>(), channel());
-    drop(node.read(move |_| (gate.recv(), Telling(tell))));
+    assert_eq!(count(&node), 0);
+    let ((release, gate), (sender, dropped_on)) = (channel::<()>(), channel());
+    drop(node.read(move |_| (gate.recv(), ReportsDrop(sender))));
     drop(release);
-    assert_eq!(told.recv().unwrap().as_deref(), Some("apply"));
+    assert_eq!(dropped_on.recv().unwrap().as_deref(), Some("apply"));
     assert_eq!(add(&node), 1);
 }
 
-/// A state without data. Its snapshot is a text that the test chooses.
+/// A state machine without data, whose snapshot is a string that the test supplies.
 struct Text(Box<dyn Fn() -> String + Send>);
 
 impl StateMachine for Text {
@@ -87,9 +90,10 @@ impl StateMachine for Text {
     }
 }
 
-/// Two voters agree by chance, and the third writes `odd` bytes for the same state.
+/// Asserts that a voter which serializes the same state differently, using `odd`, raises the alarm
+/// but keeps running.
 fn assert_no_voter_stops(odd: impl Fn() -> String + Send + 'static) {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_admin_listener(0);
     let usual = || Text(Box::new(|| "a=1 b=2".to_owned()));
     let start = |id, state| Node::start(quorum.config(id).format_if_empty(), state).unwrap();
     let nodes = [
@@ -97,12 +101,9 @@ fn assert_no_voter_stops(odd: impl Fn() -> String + Send + 'static) {
         start(1, usual()),
         start(2, usual()),
     ];
+    quorum.wait_for_bootstrap(0..3);
     for _ in 0..4 {
-        check_states(&nodes);
-        // A node compares once a second, and applies nothing while it checks itself.
-        #[allow(clippy::disallowed_methods)] // no loop runs on this thread
-        std::thread::sleep(std::time::Duration::from_secs(1));
-        nodes[0].propose("").wait().unwrap();
+        assert_survives_majority(&quorum, &nodes, 0);
     }
     assert_eq!(metric(&nodes[0], ALARM), 1);
     assert!(nodes[0].health().states_differ);
@@ -123,15 +124,14 @@ fn bytes_that_change_with_each_save_raise_the_alarm_and_ban_no_voter() {
 #[test]
 fn an_alarm_outlasts_copies_and_restarts_until_its_file_is_removed() {
     let quorum = Quorum::of(3);
-    let flaws = [Some(Flaw::CountsTwice), None, None];
-    let mut nodes = Vec::from_iter((0..).zip(flaws).map(|(id, flaw)| quorum.start(id, flaw)));
+    let mut nodes = quorum.start_all_with(|id| counter((id == 0).then_some(Flaw::CountsTwice)));
     add(&nodes[2]);
-    nodes[0].transfer_leadership(0).wait().unwrap();
+    when_available(|| nodes[0].transfer_leadership(0)).unwrap();
     drop(nodes.pop());
-    nodes[0].propose(FLAW).wait().unwrap();
+    commit(&nodes[0], FLAW);
     check_states(&nodes);
     let file = |id| quorum.dir(id).join("state-alarm");
-    until("the files", || {
+    wait_for("the files", || {
         (file(0).exists() && file(1).exists()).then_some(())
     });
 
@@ -140,26 +140,19 @@ fn an_alarm_outlasts_copies_and_restarts_until_its_file_is_removed() {
     nodes.push(quorum.start(2, None));
     assert_eq!(count(&nodes[2]), count(&nodes[0]));
     drop(nodes.remove(1));
-    nodes[0].transfer_leadership(0).wait().unwrap();
+    when_available(|| nodes[0].transfer_leadership(0)).unwrap();
     quorum.fill(0, &nodes[0]);
     quorum.fill(0, &nodes[0]);
     nodes.insert(1, Node::start(quorum.config(1), counter(None)).unwrap());
     assert_eq!(count(&nodes[1]), count(&nodes[0]));
 
-    let all_agree = |nodes: &[Node<Counter>]| {
-        let end = nodes[0].snapshot_now().wait().unwrap().cast_signed();
-        until("an agreement", || {
-            let has_checked = |node| metric(node, "quorate_state_checked_offset") >= end;
-            nodes.iter().all(has_checked).then_some(())
-        });
-    };
-    all_agree(&nodes);
-    all_agree(&nodes);
+    wait_for_agreement(&nodes);
+    wait_for_agreement(&nodes);
     for (id, node) in (0..2).zip(&nodes) {
         assert_eq!(metric(node, ALARM), 1);
         std::fs::remove_file(file(id)).unwrap();
-        until("its end", || (metric(node, ALARM) == 0).then_some(()));
+        wait_for("its end", || (metric(node, ALARM) == 0).then_some(()));
     }
-    all_agree(&nodes);
+    wait_for_agreement(&nodes);
     assert_eq!((metric(&nodes[0], ALARM), file(0).exists()), (0, false));
 }

@@ -1,7 +1,8 @@
-//! The name of a quorum keeps the empty voters of another one away.
+//! Tests that a quorum's name prevents the empty voters of another quorum from joining it.
 
-use crate::quorum::{Counter, Quorum, add, count, counter, until};
+use crate::quorum::{Counter, Quorum, add, count, counter};
 use quorate_engine::{Config, Node};
+use quorate_testbed::{FailureDetection, wait_for};
 
 fn start(config: Config, name: &str) -> Node<Counter> {
     Node::start(config.format_if_empty().name(name), counter(None)).unwrap()
@@ -16,6 +17,7 @@ fn empty_voters_with_one_address_of_another_quorum_begin_their_own() {
     let (production, staging) = (Quorum::of(3), Quorum::of(3));
     let nodes = [0, 1, 2].map(|id| start(production.config(id), "production"));
     assert_eq!(nodes.each_ref().map(add), [1, 2, 3]);
+    production.wait_for_bootstrap(0..3);
     let voters = (staging.voters()).replace(&staging.address(2), &production.address(2));
     let copies =
         [0, 1].map(|id| start(Config::new(staging.dir(id), id.into(), &voters), "staging"));
@@ -25,7 +27,7 @@ fn empty_voters_with_one_address_of_another_quorum_begin_their_own() {
 
 #[test]
 fn a_quorum_takes_a_name_when_all_voters_have_it_and_keeps_it() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().for_each(|node| assert!(add(node) > 0));
     for (id, total) in [(0, 4), (1, 5), (2, 6)] {
@@ -34,10 +36,10 @@ fn a_quorum_takes_a_name_when_all_voters_have_it_and_keeps_it() {
         nodes.push(start(quorum.config(id), "ours"));
         assert_eq!(add(&nodes[2]), total);
     }
-    until("the name", || {
+    wait_for("the name", || {
         (0..3).all(|id| has_name(&quorum, id)).then_some(())
     });
-    // A member may have any name in its configuration now, and an empty one needs the stored one.
+    // Existing members now ignore the configured name, but an empty node needs the stored one.
     nodes.clear();
     std::fs::remove_dir_all(quorum.dir(2)).unwrap();
     let nodes = [(0, "later"), (1, "later"), (2, "ours")];

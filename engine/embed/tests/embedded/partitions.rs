@@ -1,8 +1,8 @@
-//! Calls of a node whose links fail.
+//! Tests proposals and reads during network partitions.
 
-use crate::quorum::{Counter, Quorum, add, count, leader, until};
+use crate::quorum::{Counter, Quorum, add, count, leader, with_long_timeout};
 use quorate_engine::{Error, Node, Proposal};
-use quorate_testbed::Way;
+use quorate_testbed::{FailureDetection, Way, wait_for};
 use std::time::Duration;
 
 fn within(ms: u64) -> Proposal<'static> {
@@ -19,7 +19,7 @@ fn cut() -> Way {
     }
 }
 
-/// Waits until all nodes have linked to the leader. Returns it and its followers.
+/// Waits until all nodes can reach the leader. Returns the leader's index, then the followers'.
 fn roles(nodes: &[Node<Counter>]) -> [usize; 3] {
     nodes.iter().for_each(|node| assert_eq!(count(node), 0));
     let first = leader(nodes);
@@ -29,11 +29,12 @@ fn roles(nodes: &[Node<Counter>]) -> [usize; 3] {
 #[test]
 fn a_proposal_applies_once_if_the_leader_is_lost_after_its_commit() {
     let (quorum, network) = Quorum::relayed(3);
+    let quorum = quorum.detection(FailureDetection::Default);
     let nodes = quorum.start_all();
     let [old, proposer, other] = roles(&nodes);
     network.set_way(old as i32, proposer as i32, cut());
-    let open = nodes[proposer].propose(within(60_000));
-    until("the commit", || (count(&nodes[other]) == 1).then_some(()));
+    let open = nodes[proposer].propose(with_long_timeout("+1"));
+    wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(old as i32, 0..3);
     assert_eq!(open.wait().unwrap().output, 1);
     assert_eq!(add(&nodes[proposer]), 2);
@@ -58,6 +59,7 @@ fn a_proposal_that_timed_out_never_applies_after_a_later_one() {
 #[test]
 fn a_replaced_leader_reads_no_old_state_and_decides_nothing() {
     let (quorum, network) = Quorum::relayed(3);
+    let quorum = quorum.detection(FailureDetection::Default);
     let nodes = quorum.start_all();
     let [old, other, _] = roles(&nodes);
     let only_in_epoch = Some(nodes[old].status().epoch);
@@ -67,7 +69,7 @@ fn a_replaced_leader_reads_no_old_state_and_decides_nothing() {
     let asked = nodes[old].ask_leader("count ");
     let decision = nodes[old].propose(Proposal {
         only_in_epoch,
-        .."+1".into()
+        ..with_long_timeout("+1")
     });
     assert_eq!(nodes[old].read_stale(|state| state.count).wait(), Ok(0));
     network.heal();
@@ -83,8 +85,8 @@ fn a_proposal_that_a_loaded_snapshot_covers_is_unknown() {
     let nodes = quorum.start_all();
     let [first, proposer, other] = roles(&nodes);
     network.set_way(first as i32, proposer as i32, cut());
-    let open = nodes[proposer].propose(within(120_000));
-    until("the commit", || (count(&nodes[other]) == 1).then_some(()));
+    let open = nodes[proposer].propose(with_long_timeout("+1"));
+    wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(proposer as i32, 0..3);
     quorum.fill(first as u16, &nodes[first]);
     let total = add(&nodes[first]);

@@ -1,7 +1,8 @@
-//! The outcomes of proposals and reads.
+//! Tests the results and errors of proposals and reads.
 
-use crate::quorum::{Quorum, add, count, leader, until};
+use crate::quorum::{Quorum, add, count, leader, with_long_timeout};
 use quorate_engine::{Error, Proposal};
+use quorate_testbed::{FailureDetection, wait_for};
 use std::time::Duration;
 
 #[test]
@@ -16,13 +17,15 @@ fn a_read_on_any_node_sees_the_proposal_of_another() {
 
 #[test]
 fn proposals_of_a_follower_apply_once_and_in_order_across_a_handover() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     let old = nodes.remove(leader(&nodes));
     add(&nodes[0]);
-    let mut open: Vec<_> = (0..300).map(|_| nodes[0].propose("+1")).collect();
+    let mut open: Vec<_> = (0..300)
+        .map(|_| nodes[0].propose(with_long_timeout("+1")))
+        .collect();
     let stop = old.stop();
-    open.extend((0..300).map(|_| nodes[0].propose("+1")));
+    open.extend((0..300).map(|_| nodes[0].propose(with_long_timeout("+1"))));
     for (pending, expected) in open.into_iter().zip(2..) {
         assert_eq!(pending.wait().unwrap().output, expected);
     }
@@ -32,7 +35,7 @@ fn proposals_of_a_follower_apply_once_and_in_order_across_a_handover() {
 
 #[test]
 fn a_majority_starts_a_quorum_and_a_minority_commits_nothing() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_bootstrap_wait();
     let first = quorum.start(0, None);
     let brief = Proposal {
         timeout: Duration::from_millis(200),
@@ -46,7 +49,7 @@ fn a_majority_starts_a_quorum_and_a_minority_commits_nothing() {
     assert_eq!(add(&first), 1);
     let third = quorum.start(2, None);
     assert_eq!(add(&third), 2);
-    until("three voters", || {
+    wait_for("three voters", || {
         (third.status().voters == [0, 1, 2]).then_some(())
     });
 }
@@ -55,6 +58,7 @@ fn a_majority_starts_a_quorum_and_a_minority_commits_nothing() {
 fn a_wait_inside_a_read_is_an_error() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
+    assert_eq!(count(&node), 0);
     let inner = node.clone();
     let waited = node.read(move |_| inner.read(|_| ()).wait()).wait();
     assert!(matches!(waited, Ok(Err(Error::Unknown(_)))), "{waited:?}");

@@ -1,7 +1,11 @@
-//! States that block, fail, differ or begin from a snapshot.
+//! Tests state machines that block, panic, diverge or start from a snapshot.
 
-use crate::quorum::{Counter, FLAW, Flaw, Quorum, add, count, counter, leader, until};
-use quorate_engine::{Config, Fault, Node};
+use crate::comparisons::{assert_survives_majority, wait_for_agreement};
+use crate::quorum::{
+    Counter, FLAW, Flaw, Quorum, add, commit, count, counter, leader, read, when_available,
+};
+use quorate_engine::{Fault, Node};
+use quorate_testbed::wait_for;
 use std::sync::mpsc;
 
 #[test]
@@ -12,16 +16,19 @@ fn a_blocked_state_of_the_leader_delays_no_commit_and_the_leader_hands_over() {
     let (release, gate) = mpsc::channel::<()>();
     let blocked = old.read_stale(move |_| gate.recv());
     for expected in 1..=600 {
-        assert_eq!(add(&nodes[0]), expected);
+        assert_eq!(nodes[0].propose("+1").wait().unwrap().output, expected);
     }
     assert!(old.status().applied < nodes[0].status().applied);
-    let fault = until("the fault", || {
+    let fault = wait_for("the fault", || {
         old.health().fault.filter(|one| *one == Fault::StateStalled)
     });
     leader(&nodes);
-    assert_eq!(nodes[0].ask_leader("count ").wait().unwrap(), b"count 600");
-    until("the fault among the peers", || {
-        let peers = nodes[1].peers().wait().unwrap();
+    assert_eq!(
+        when_available(|| nodes[0].ask_leader("count ")).unwrap(),
+        b"count 600"
+    );
+    wait_for("the fault among the peers", || {
+        let peers = when_available(|| nodes[1].peers()).unwrap();
         peers
             .iter()
             .find(|peer| peer.fault == Some(fault))
@@ -30,15 +37,15 @@ fn a_blocked_state_of_the_leader_delays_no_commit_and_the_leader_hands_over() {
     release.send(()).unwrap();
     drop(blocked);
     assert_eq!(count(&old), 600);
-    until("its health", || old.health().fault.is_none().then_some(()));
+    wait_for("its health", || old.health().fault.is_none().then_some(()));
 }
 
 #[test]
 fn a_panic_stops_one_node_and_names_the_offset() {
     let quorum = Quorum::of(3);
-    let sound = [quorum.start(0, None), quorum.start(1, None)];
-    let flawed = quorum.start(2, Some(Flaw::Panics));
-    let offset = sound[0].propose(FLAW).wait().unwrap().offset;
+    let mut sound = quorum.start_all_with(|id| counter((id == 2).then_some(Flaw::Panics)));
+    let flawed = sound.pop().unwrap();
+    let offset = commit(&sound[0], FLAW).offset;
     let cause = flawed.stopped().wait().unwrap_err().to_string();
     assert!(cause.contains(&format!("offset {offset}")), "{cause}");
     assert_eq!(flawed.health().fault, Some(Fault::Stopped));
@@ -48,11 +55,13 @@ fn a_panic_stops_one_node_and_names_the_offset() {
 #[test]
 fn a_replica_that_differs_stops_at_the_next_check() {
     let quorum = Quorum::of(3);
-    let sound = [quorum.start(0, None), quorum.start(1, None)];
-    let flawed = quorum.start(2, Some(Flaw::CountsTwice));
-    flawed.propose(FLAW).wait().unwrap();
-    until("the stop", || {
-        sound[0].propose(vec![0; 20_000]).wait().unwrap();
+    let mut sound = quorum.start_all_with(|id| counter((id == 2).then_some(Flaw::CountsTwice)));
+    let flawed = sound.pop().unwrap();
+    commit(&flawed, FLAW);
+    wait_for("the stop", || {
+        commit(&sound[0], vec![0; 20_000]);
+        // If the flawed node fell behind, the leader's snapshot would repair its state.
+        _ = when_available(|| flawed.read(|_| ()));
         flawed.read_stale(|_| ()).wait().err()
     });
     assert!(quorum.dir(2).join("state-differs").exists());
@@ -63,41 +72,44 @@ fn a_replica_that_differs_stops_at_the_next_check() {
     assert!(refusal.to_string().contains("state-differs"), "{refusal}");
 }
 
-#[tokio::test]
-async fn a_copy_of_a_wrong_state_does_not_outvote_the_right_one() {
-    let quorum = Quorum::of(3);
-    let nodes = [Some(Flaw::CountsTwice), None, None].into_iter().zip(0..);
-    let mut nodes: Vec<_> = nodes.map(|(flaw, id)| quorum.start(id, flaw)).collect();
+/// Fills the log of voter `id`, but lets no node fall so far behind that it would load a snapshot.
+fn fill_in_lockstep(quorum: &Quorum, id: u16, nodes: &[Node<Counter>]) {
+    quorum.fill_until_trimmed(id, || {
+        commit(&nodes[usize::from(id)], vec![0; 20_000]);
+        nodes.iter().for_each(|node| _ = count(node));
+    });
+}
+
+#[test]
+fn a_copy_of_a_wrong_state_does_not_outvote_the_right_one() {
+    let quorum = Quorum::of(3).with_admin_listener(1);
+    let mut nodes = quorum.start_all_with(|id| counter((id == 0).then_some(Flaw::CountsTwice)));
     add(&nodes.pop().unwrap());
-    while leader(&nodes) != 0 {
-        _ = nodes[0].client().await.unwrap().end_epoch(0).await;
-    }
-    nodes[0].propose(FLAW).await.unwrap();
-    quorum.fill(0, &nodes[0]);
+    when_available(|| nodes[0].transfer_leadership(0)).unwrap();
+    commit(&nodes[0], FLAW);
+    fill_in_lockstep(&quorum, 0, &nodes);
     nodes.push(quorum.start(2, None));
     assert_eq!(count(&nodes[2]), count(&nodes[0]));
-    quorum.fill(2, &nodes[2]);
-    // Followers compare their hashes once a second.
-    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    fill_in_lockstep(&quorum, 2, &nodes);
+    assert_survives_majority(&quorum, &nodes, 1);
     assert_eq!(count(&nodes[1]) + 1, count(&nodes[0]));
     quorum.fill(1, &nodes[1]);
     let (new, kept) = (Quorum::of(1), quorum.dir(1).join("state-disputed.backup"));
+    wait_for("the disputed snapshot", || kept.exists().then_some(()));
     assert!(count(&Node::start(new.config(0).restore_if_empty(kept), counter(None)).unwrap()) > 2);
 }
 
-#[tokio::test]
-async fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
-    let (quorum, compared) = (Quorum::of(3), || {
-        tokio::time::sleep(std::time::Duration::from_secs(3))
-    });
+#[test]
+fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
+    let quorum = Quorum::of(3).with_admin_listener(0);
     let mut nodes = quorum.start_all();
-    quorum.fill(0, &nodes[0]);
-    compared().await;
+    fill_in_lockstep(&quorum, 0, &nodes);
+    wait_for_agreement(&nodes);
     nodes.truncate(1);
     nodes.extend([1, 2].map(|id| quorum.start(id, Some(Flaw::RestoreForgets))));
     (1..3).for_each(|id| assert!(add(&nodes[id]) > 0));
-    quorum.fill(1, &nodes[1]);
-    compared().await;
+    fill_in_lockstep(&quorum, 1, &nodes);
+    assert_survives_majority(&quorum, &nodes, 0);
     assert_eq!(count(&nodes[0]), count(&nodes[1]) + 1);
 }
 
@@ -110,12 +122,10 @@ fn a_restart_and_a_new_observer_get_the_whole_state() {
     drop(node);
     let node = quorum.start(0, None);
     assert_eq!(
-        node.read(|state| (state.count, state.restores)).wait(),
-        Ok((before, 1))
+        read(&node, |state| (state.count, state.restores)),
+        (before, 1)
     );
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let config = Config::join(dir.path(), 1, &quorum.address(1), &quorum.address(0));
-    let observer = Node::start(config.format_if_empty(), counter(None)).unwrap();
+    let observer = Node::start(quorum.joining(1), counter(None)).unwrap();
     assert_eq!(count(&observer), before);
     assert_eq!(add(&observer), before + 1);
 }
@@ -125,7 +135,7 @@ fn a_state_ahead_of_its_log_skips_those_records_or_stops() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
     add(&nodes.pop().unwrap());
-    let last = nodes[0].propose("+1").wait().unwrap();
+    let last = commit(&nodes[0], "+1");
     let stored = |stored_end| Counter {
         count: 2,
         stored_end,
@@ -136,7 +146,7 @@ fn a_state_ahead_of_its_log_skips_those_records_or_stops() {
     drop(ahead);
     let foreign = Node::start(quorum.config(2), stored(9999));
     let cause = foreign
-        .and_then(|node| node.read(|_| ()).wait())
+        .and_then(|node| when_available(|| node.read(|_| ())))
         .unwrap_err()
         .to_string();
     assert!(cause.contains("9999"), "{cause}");
@@ -145,7 +155,7 @@ fn a_state_ahead_of_its_log_skips_those_records_or_stops() {
 
 #[test]
 fn a_quorum_begins_with_a_state_from_elsewhere() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_bootstrap_wait();
     let nodes = [0, 1, 2].map(|id| {
         quorate_engine::write_backup(
             &Counter {
@@ -162,7 +172,7 @@ fn a_quorum_begins_with_a_state_from_elsewhere() {
         .unwrap()
     });
     assert_eq!(nodes.each_ref().map(add), [8, 9, 10]);
-    assert_eq!(nodes[0].read(|state| state.backups).wait(), Ok(1));
+    assert_eq!(read(&nodes[0], |state| state.backups), 1);
 }
 
 #[test]

@@ -1,10 +1,12 @@
-//! A state that can write older versions is upgraded and taken back in any order.
+//! Tests upgrades and rollbacks of a state machine that can write its previous snapshot format.
 
-use crate::quorum::{Quorum, check_states, metric, until};
+use crate::comparisons::check_states;
+use crate::quorum::{Quorum, commit, metric, read, when_available, with_long_timeout};
 use quorate_engine::{Committed, Error, Node, Save, Snapshot, StateMachine};
+use quorate_testbed::{FailureDetection, wait_for};
 use std::io::{self, Read};
 
-/// A sum. Version 2 can double it, and each version has a snapshot format of its own.
+/// A counter whose version 2 adds the command `double`. Each version has its own snapshot format.
 #[derive(Default)]
 struct Sum<const VERSION: u16>(u64);
 
@@ -46,15 +48,15 @@ fn start<const VERSION: u16>(quorum: &Quorum, id: u16) -> Node<Sum<VERSION>> {
 }
 
 fn sum<const VERSION: u16>(node: &Node<Sum<VERSION>>) -> u64 {
-    node.read(|state| state.0).wait().unwrap()
+    read(node, |state| state.0)
 }
 
-/// A stopped quorum of version 1 whose sum is 3.
+/// Returns a stopped quorum that ran version 1 and whose sum is 3.
 fn old_quorum() -> Quorum {
-    let quorum = Quorum::of(3);
-    let nodes = [0, 1, 2].map(|id| start::<1>(&quorum, id));
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
+    let nodes = quorum.start_all_with(|_| Sum::<1>::default());
     for node in &nodes {
-        node.propose("+1").wait().unwrap();
+        commit(node, "+1");
     }
     quorum
 }
@@ -63,8 +65,8 @@ fn old_quorum() -> Quorum {
 fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
     let quorum = old_quorum();
     let (canary, old) = (start::<2>(&quorum, 0), start::<1>(&quorum, 1));
-    canary.transfer_leadership(0).wait().unwrap();
-    quorum.fill_until_trimmed(0, || _ = canary.propose(vec![0; 20_000]).wait().unwrap());
+    when_available(|| canary.transfer_leadership(0)).unwrap();
+    quorum.fill_until_trimmed(0, || _ = commit(&canary, vec![0; 20_000]));
     let (total, away) = (sum(&canary), start::<1>(&quorum, 2));
     assert_eq!(sum(&away), total);
     let Err(Error::NotCommitted(cause)) = canary.raise_version(2).wait() else {
@@ -75,7 +77,7 @@ fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
     drop((old, away));
     let nodes = [canary, start(&quorum, 1), start(&quorum, 2)];
     check_states(&nodes);
-    // All have reported version 2 by now.
+    // This second snapshot is taken after all voters have reported version 2.
     check_states(&nodes);
     for node in &nodes {
         assert_eq!(node.status().lowest_version, 1);
@@ -90,8 +92,8 @@ fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
 fn a_new_command_is_refused_until_the_raise_and_no_old_program_runs_after_it() {
     let quorum = old_quorum();
     let mut nodes = vec![start::<2>(&quorum, 0), start(&quorum, 1)];
-    let double = |node: &Node<Sum<2>>| node.propose_with_version(2, "double");
-    let (early, plain) = (double(&nodes[0]), nodes[0].propose("+1"));
+    let double = |node: &Node<Sum<2>>| node.propose_with_version(2, with_long_timeout("double"));
+    let (early, plain) = (double(&nodes[0]), nodes[0].propose(with_long_timeout("+1")));
     assert!(matches!(
         early.wait(),
         Err(Error::NeedsVersion {
@@ -142,8 +144,8 @@ fn a_program_that_cannot_write_the_active_version_stops_while_others_write_it() 
 fn the_version_rises_by_itself_only_as_far_as_no_voter_can_write_it() {
     let quorum = old_quorum();
     let nodes = [0, 1, 2].map(|id| start::<3>(&quorum, id));
-    assert_eq!(nodes[0].propose("double").wait().unwrap().output, 6);
-    until("version 2", || {
+    assert_eq!(commit(&nodes[0], "double").output, 6);
+    wait_for("version 2", || {
         (nodes[1].status().lowest_version == 2).then_some(())
     });
 }
@@ -167,7 +169,7 @@ fn a_program_that_forgets_snapshot_as_saves_nothing_and_can_go_back() {
         }
     }
     let quorum = Quorum::of(1);
-    start::<1>(&quorum, 0).propose("+1").wait().unwrap();
+    commit(&start::<1>(&quorum, 0), "+1");
     let node = Node::start(quorum.config(0), Forgetful(Sum(0))).unwrap();
     let cause = node.snapshot_now().wait().unwrap_err().to_string();
     assert!(cause.contains("Implement snapshot_as"), "{cause}");

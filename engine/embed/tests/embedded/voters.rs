@@ -1,7 +1,8 @@
-//! Voters that come, go, lose their disk or get a new version.
+//! Tests voters that join, leave, lose their disk or are upgraded.
 
-use crate::quorum::{Counter, Quorum, add, count, counter, until};
+use crate::quorum::{Counter, Quorum, add, commit, count, counter, with_long_timeout};
 use quorate_engine::{Config, Fault, Node, Proposal};
+use quorate_testbed::{FailureDetection, wait_for};
 use std::time::Duration;
 
 #[tokio::test]
@@ -9,8 +10,9 @@ async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     quorum.fill(0, &first);
-    let total = first.propose("+1").await.unwrap().output;
+    let total = first.propose(with_long_timeout("+1")).await.unwrap().output;
     let second = Node::start(quorum.joining(1), counter(None)).unwrap();
+    assert_eq!(count(&second), total);
     assert_eq!(
         second.read(|state| (state.count, state.restores > 0)).await,
         Ok((total, true))
@@ -22,16 +24,23 @@ async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
         .reassign_voters(Some(&[1]))
         .await
         .unwrap();
-    until("the new voters", || {
+    wait_for("the new voters", || {
         (second.status().voters == [1]).then_some(())
     });
     first.stop().await.unwrap();
-    assert_eq!(second.propose("+1").await.unwrap().output, total + 1);
+    assert_eq!(
+        second
+            .propose(with_long_timeout("+1"))
+            .await
+            .unwrap()
+            .output,
+        total + 1
+    );
 }
 
 #[test]
 fn an_emptied_voter_makes_no_majority_with_one_that_is_behind() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().for_each(|node| assert!(add(node) > 0));
     drop(nodes.pop());
@@ -46,15 +55,12 @@ fn an_emptied_voter_makes_no_majority_with_one_that_is_behind() {
     assert!(behind.propose(brief).wait().is_err());
     let _whole = quorum.start(0, None);
     assert_eq!(count(&behind), 4);
-    assert_eq!(
-        until("a read", || emptied.read(|state| state.count).wait().ok()),
-        4
-    );
+    assert_eq!(count(&emptied), 4);
 }
 
 #[test]
 fn the_lowest_version_rises_with_the_last_voter() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let (old, mut new) = (quorum.start_all(), Vec::new());
     old.iter().for_each(|node| assert_eq!(count(node), 0));
     for (id, node) in (0..).zip(old) {
@@ -63,12 +69,12 @@ fn the_lowest_version_rises_with_the_last_voter() {
         drop(node);
         new.push(Node::start(quorum.config(id), Counter::<2>::default()).unwrap());
     }
-    until("version 2", || {
+    wait_for("version 2", || {
         new.iter()
             .all(|node| node.status().lowest_version == 2)
             .then_some(())
     });
-    assert_eq!(new[2].propose("+1").wait().unwrap().output, 4);
+    assert_eq!(commit(&new[2], "+1").output, 4);
 }
 
 #[tokio::test]
@@ -78,6 +84,7 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
     let others = [1, 2].map(|id| Node::start(quorum.joining(id), counter(None)).unwrap());
     quorum.fill(0, &first);
     let [_, total] = others.each_ref().map(add);
+    quorum.wait_for_bootstrap(0..3);
     let reassign = async || {
         others[0]
             .client()
@@ -88,7 +95,7 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
             .unwrap()
     };
     reassign().await;
-    until("three voters", || {
+    wait_for("three voters", || {
         others
             .iter()
             .all(|node| node.status().voters.len() == 3)
@@ -100,7 +107,7 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
     assert_eq!(count(&emptied), total);
     assert!(!emptied.status().is_voter);
     let uncounted = |node: &Node<Counter>| node.status().health.uncounted_voters;
-    until("the leader and the node to name it", || {
+    wait_for("the leader and the node to name it", || {
         let leader = others.iter().find(|node| node.status().leads)?;
         (uncounted(leader) == 1 && uncounted(&emptied) == 1).then_some(())
     });
@@ -109,8 +116,8 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
         (None, true)
     );
     reassign().await;
-    until("its vote", || emptied.status().is_voter.then_some(()));
-    until("a whole quorum", || {
+    wait_for("its vote", || emptied.status().is_voter.then_some(()));
+    wait_for("a whole quorum", || {
         (others
             .iter()
             .chain([&emptied])
@@ -123,11 +130,11 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
 
 #[test]
 fn two_empty_voters_begin_no_quorum_beside_one_with_a_log() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().rev().for_each(|node| assert!(add(node) > 0));
     nodes.truncate(1);
-    until("the loss of the leader", || {
+    wait_for("the loss of the leader", || {
         nodes[0].status().leader.is_none().then_some(())
     });
     let empty = [1, 2].map(|id| {
@@ -139,6 +146,7 @@ fn two_empty_voters_begin_no_quorum_beside_one_with_a_log() {
     assert_no_quorum(&[1, 2].map(|id| quorum.start(id, None)));
 }
 
+/// Asserts that a proposal fails, although its timeout outlasts the bootstrap wait and an election.
 fn assert_no_quorum(nodes: &[Node<Counter>]) {
     let brief = Proposal {
         timeout: Duration::from_secs(4),
@@ -149,7 +157,7 @@ fn assert_no_quorum(nodes: &[Node<Counter>]) {
 
 #[test]
 fn a_node_that_joins_helps_no_empty_voter_to_begin_a_quorum() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_bootstrap_wait();
     assert_no_quorum(&[
         quorum.start(0, None),
         Node::start(quorum.joining(1), counter(None)).unwrap(),
@@ -158,7 +166,7 @@ fn a_node_that_joins_helps_no_empty_voter_to_begin_a_quorum() {
 
 #[test]
 fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).detection(FailureDetection::Default);
     quorate_engine::write_backup(
         &Counter {
             count: 7,
@@ -185,8 +193,9 @@ fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
         }
     }
     assert_eq!(nodes.iter().map(add).collect::<Vec<_>>(), [8, 9, 10]);
+    quorum.wait_for_bootstrap(0..3);
     nodes.truncate(1);
-    until("the loss of the leader", || {
+    wait_for("the loss of the leader", || {
         nodes[0].status().leader.is_none().then_some(())
     });
     assert_no_quorum(&[1, 2].map(restore));
@@ -195,20 +204,18 @@ fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
 /// Nodes 1 and 2 have never run at the same time, so the voters are still fixed.
 #[test]
 fn an_emptied_voter_that_joins_elects_nobody() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_bootstrap_wait();
     let (first, second) = (quorum.start(0, None), quorum.start(1, None));
     assert_eq!((add(&first), count(&second)), (1, 1));
+    quorum.wait_for_bootstrap([0, 1]);
     drop(second);
-    // The leader must have missed node 1 before node 2 comes.
-    until("the loss of the majority", || first.health().fault);
-    until("the loss of the leader", || {
+    // The leader must notice the loss of node 1 before node 2 starts.
+    wait_for("the loss of the majority", || first.health().fault);
+    wait_for("the loss of the leader", || {
         first.status().leader.is_none().then_some(())
     });
     let third = quorum.start(2, None);
-    assert_eq!(
-        until("a commit", || third.propose("+1").wait().ok()).output,
-        2
-    );
+    assert_eq!(add(&third), 2);
     drop((first, third));
     std::fs::remove_dir_all(quorum.dir(2)).unwrap();
     let config = Config::join(quorum.dir(2), 2, &quorum.address(2), &quorum.voters());
@@ -216,27 +223,24 @@ fn an_emptied_voter_that_joins_elects_nobody() {
     let nodes = [quorum.start(1, None), joined];
     assert_no_quorum(&nodes);
     assert_eq!(nodes[0].health().fault, Some(Fault::NoLeader));
-    // The directory remembers that it joins.
+    // The directory stays marked as joining, even with the configuration of an initial voter.
     let [behind, joined] = nodes;
     drop(joined);
     let nodes = [behind, quorum.start(2, None)];
     assert_no_quorum(&nodes);
     let _whole = quorum.start(0, None);
-    assert_eq!(
-        until("a read", || nodes[0].read(|state| state.count).wait().ok()),
-        2
-    );
+    assert_eq!(count(&nodes[0]), 2);
 }
 
 #[tokio::test]
 async fn a_first_voter_that_never_came_is_replaced() {
-    let quorum = Quorum::of(3);
+    let quorum = Quorum::of(3).with_bootstrap_wait();
     let (first, second) = (quorum.start(0, None), quorum.start(1, None));
     let later = Node::start(quorum.joining(3), counter(None)).unwrap();
     assert_eq!(add(&later), 1);
     let mut client = second.client().await.unwrap();
     client.reassign_voters(Some(&[0, 1, 3])).await.unwrap();
-    until("the new voters", || {
+    wait_for("the new voters", || {
         (later.status().voters == [0, 1, 3]).then_some(())
     });
     drop(first);
@@ -252,11 +256,9 @@ fn voters_that_all_get_new_addresses_find_each_other() {
     };
     for (round, at) in [(1, &quorum), (2, &moved)] {
         let nodes = [0, 1, 2].map(|id| start(id, at));
-        assert_eq!(
-            until("a read", || nodes[0].read(|state| state.count).wait().ok()),
-            round - 1
-        );
+        assert_eq!(count(&nodes[0]), round - 1);
         assert_eq!(add(&nodes[0]), round);
         nodes.iter().for_each(|node| assert_eq!(count(node), round));
+        quorum.wait_for_bootstrap(0..3);
     }
 }

@@ -1,4 +1,4 @@
-//! Finds out who calls, and checks the right that the route names.
+//! Authenticates the caller of an RPC and checks the permission that its route requires.
 
 use super::call::Call;
 use super::member::Member;
@@ -8,57 +8,59 @@ use crate::state::rights::Caller;
 use crate::state::sessions::hash_of;
 use hyper::header::HeaderValue;
 
-/// The right that a call needs while authentication is enabled.
+/// The permission that an RPC requires while authentication is enabled.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Right {
+pub enum Requirement {
     Nothing,
-    /// Any user.
+    /// Any authenticated user may call the RPC.
     Login,
-    /// A user. The read or the command then checks each key.
+    /// Requires an authenticated user. Key permissions are checked later, when the read or write
+    /// executes.
     Keys,
-    /// As `Keys`, but a Txn that names no key needs no user.
+    /// Requires permission for the keys involved, so a Txn without keys needs no authentication.
     KeysIfAny,
-    /// As `Keys`, but each watch of the stream is refused by itself.
+    /// Permissions are checked separately for each watch, and not when the stream is opened.
     Watches,
     Root,
 }
 
-/// Without a token, the call keeps the name of its certificate.
-pub async fn admit(call: &mut Call, right: Right, token: Option<&HeaderValue>) -> Result<()> {
-    if let Some(token) = token.filter(|_| right != Right::Nothing) {
-        // Few clusters come here, so the other calls do not carry its state.
+/// Authenticates the caller and checks the required permission. Without a token, the caller is
+/// identified by the name in its client certificate.
+pub async fn admit(call: &mut Call, right: Requirement, token: Option<&HeaderValue>) -> Result<()> {
+    if let Some(token) = token.filter(|_| right != Requirement::Nothing) {
+        // Boxed so that this rarely used path does not enlarge the future of every call.
         match Box::pin(owner(&call.member, token, right)).await {
             Ok(owner) => (call.caller, call.token) = (owner, Some(token.clone().into())),
-            Err(_) if !call.member.machine.is_guarded() => {}
-            Err(error) if right == Right::Watches => call.login_error = Some(error.into()),
+            Err(_) if !call.member.machine.is_auth_enabled() => {}
+            Err(error) if right == Requirement::Watches => call.login_error = Some(error.into()),
             Err(error) => return Err(error),
         }
     }
     let caller = &call.caller;
     match right {
-        Right::Nothing | Right::KeysIfAny | Right::Watches => Ok(()),
-        Right::Login | Right::Keys => {
+        Requirement::Nothing | Requirement::KeysIfAny | Requirement::Watches => Ok(()),
+        Requirement::Login | Requirement::Keys => {
             call.check(|state| state.store.auth.check_login(caller))
                 .await
         }
-        Right::Root => {
+        Requirement::Root => {
             call.check(|state| state.store.auth.check_root(caller))
                 .await
         }
     }
 }
 
-/// A further request of a stream needs a token that has not ended meanwhile.
-pub async fn check_token_again(call: &Call, right: Right) -> Result<()> {
+/// Checks that a stream's auth token is still valid before serving another request on it.
+pub async fn check_token_again(call: &Call, right: Requirement) -> Result<()> {
     match &call.token {
-        Some(token) if call.member.machine.is_guarded() => {
+        Some(token) if call.member.machine.is_auth_enabled() => {
             Box::pin(owner(&call.member, token, right)).await.map(drop)
         }
         _ => Ok(()),
     }
 }
 
-async fn owner(member: &Member, token: &HeaderValue, right: Right) -> Result<Caller> {
+async fn owner(member: &Member, token: &HeaderValue, right: Requirement) -> Result<Caller> {
     let token = token.to_str().map_err(|_| Error::INVALID_TOKEN)?;
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
     let Tokens::Signed(signer) = &member.tokens else {
@@ -69,17 +71,22 @@ async fn owner(member: &Member, token: &HeaderValue, right: Right) -> Result<Cal
         member.catch_up().await?;
     }
     let auth = &member.machine.lock().store.auth;
-    // A token from before a restore would outlast each new password.
+    // A token issued before a restore can have a future revision, and would then survive password
+    // changes.
     Error::OLD_TOKEN.unless(caller.login_revision <= auth.revision)?;
-    // As in etcd, each change of users or roles ends a signed token's right to keys.
+    // As in etcd, any change to users or roles invalidates a JWT for key access.
     let is_old = caller.login_revision < auth.revision;
-    let is_enough = matches!(right, Right::Login | Right::Root) && auth.user_of(&caller).is_ok();
+    let is_enough =
+        matches!(right, Requirement::Login | Requirement::Root) && auth.user_of(&caller).is_ok();
     Error::OLD_TOKEN
         .unless(!is_old || is_enough)
         .map(|()| caller)
 }
 
-/// A simple token ends with the offset of its record, which this member may not have applied yet.
+/// Returns the user that a simple (non-JWT) token belongs to.
+///
+/// The token ends with a log offset at or after its login record. If the token is unknown and that
+/// offset has not been applied locally, the member catches up and looks again.
 async fn owner_of_simple(member: &Member, token: &str) -> Result<Caller> {
     let (secret, offset) = token.split_once('.').ok_or(Error::INVALID_TOKEN)?;
     let offset: u64 = offset.parse().map_err(|_| Error::INVALID_TOKEN)?;

@@ -1,4 +1,5 @@
-//! The service Auth. Changes are commands, and the state checks their callers.
+//! etcd's Auth service. Changes go through the log, and the state machine checks the caller's
+//! permission when it applies them.
 
 use super::call::{Answer, Call};
 use super::kv;
@@ -14,7 +15,7 @@ use crate::state::rights::Caller;
 use crate::state::sessions::{Login, hash_of};
 use bytes::Bytes;
 
-/// Those of a simple token. They have 125 random bits.
+/// The length of the random secret in a simple token, which gives 125 bits of entropy.
 const SECRET_LETTERS: usize = 22;
 const LOGIN_TRIES: usize = 20;
 
@@ -25,7 +26,7 @@ async fn change(call: &Call, fill: impl FnOnce(&mut AuthChange)) -> Result<Answe
     kv::answer_write(call, proposal.await?).await
 }
 
-/// Users and roles as of a linearizable read.
+/// Returns the users and roles, using a linearizable read.
 async fn current(call: &Call) -> Result<Auth> {
     call.member.catch_up().await?;
     Ok(call.member.machine.lock().store.auth.clone())
@@ -36,7 +37,7 @@ pub async fn enable(call: &Call, _: Empty) -> Result<Answer> {
 }
 
 pub async fn disable(call: &Call, request: Empty) -> Result<Answer> {
-    // Version 1 has nothing to disable.
+    // State version 1 does not support authentication, so there is nothing to disable.
     if call.member.version() < 2 && !current(call).await?.is_enabled {
         return super::maintenance::nothing(call, request).await;
     }
@@ -46,7 +47,7 @@ pub async fn disable(call: &Call, request: Empty) -> Result<Answer> {
 pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     let auth = current(call).await?;
     Ok(call.answer(&AuthStatusResponse {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
         enabled: auth.is_enabled,
         auth_revision: auth.revision,
     }))
@@ -79,7 +80,7 @@ pub async fn set_password(call: &Call, request: PasswordRequest) -> Result<Answe
 }
 
 async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes> {
-    let _turn = call.account.password_turn.lock().await;
+    let _guard = call.account.password_lock.lock().await;
     call.member.passwords.hash(password, hashed).await
 }
 
@@ -111,7 +112,8 @@ pub async fn revoke_permission(call: &Call, revoke: PermissionRevoke) -> Result<
     change(call, |change| change.revoke_permission = Some(revoke)).await
 }
 
-/// Root may see everything, and each other user what `is_own` says.
+/// Checks that the caller may view a user or role: the caller must either satisfy `is_own` or have
+/// the root role.
 fn check_reader(call: &Call, auth: &Auth, is_own: impl FnOnce(&User) -> bool) -> Result<()> {
     match auth.user_of(&call.caller) {
         Ok(Some(user)) if is_own(user) => Ok(()),
@@ -123,7 +125,7 @@ pub async fn user(call: &Call, Name { name }: Name) -> Result<Answer> {
     let auth = current(call).await?;
     check_reader(call, &auth, |own| own.name == name)?;
     Ok(call.answer(&RolesResponse {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
         roles: auth.user(&name)?.roles.clone(),
     }))
 }
@@ -139,7 +141,7 @@ pub async fn role(call: &Call, RoleName { role }: RoleName) -> Result<Answer> {
             range_end: Bytes::from_static(&[0]),
         }];
     }
-    let header = call.member.header_of_now();
+    let header = call.member.current_header();
     Ok(call.answer(&RoleResponse { header, perm }))
 }
 
@@ -147,7 +149,7 @@ pub async fn users(call: &Call, _: Empty) -> Result<Answer> {
     let auth = current(call).await?;
     auth.check_root(&call.caller)?;
     Ok(call.answer(&UsersResponse {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
         users: auth.users().map(|user| user.name.clone()).collect(),
     }))
 }
@@ -156,24 +158,26 @@ pub async fn roles(call: &Call, _: Empty) -> Result<Answer> {
     let auth = current(call).await?;
     auth.check_root(&call.caller)?;
     Ok(call.answer(&RolesResponse {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
         roles: auth.roles().map(|role| role.name.clone()).collect(),
     }))
 }
 
 pub async fn log_in(call: &Call, LoginRequest { name, password }: LoginRequest) -> Result<Answer> {
-    // The password may be set during its check, and even to the same one.
+    // Retry, because the password may be set again (even to the same value) while it is being
+    // verified.
     for _ in 0..LOGIN_TRIES {
         let since = check_password(call, &name, password.clone()).await?;
         if let Some(token) = token_for(call, &name, since).await? {
-            let header = call.member.header_of_now();
+            let header = call.member.current_header();
             return Ok(call.answer(&LoginResponse { header, token }));
         }
     }
     Err(Error::TIMEOUT)
 }
 
-/// `None` if the user no longer has the password of the auth revision `since`.
+/// Issues an auth token for the user. Returns `None` if the user was deleted or the password
+/// changed after auth revision `since`.
 async fn token_for(call: &Call, name: &str, since: u64) -> Result<Option<String>> {
     let member = &call.member;
     if let Tokens::Signed(signer) = &member.tokens {
@@ -196,24 +200,24 @@ async fn token_for(call: &Call, name: &str, since: u64) -> Result<Option<String>
         Err(error) if error == Error::WRONG_LOGIN => return Ok(None),
         result => result?,
     };
-    // No earlier offset than that of its record.
+    // This offset is at or after that of the login record.
     let offset = member.node.status().applied.saturating_sub(1);
     Ok(Some(format!("{secret}.{offset}")))
 }
 
-/// Returns the auth revision of the password.
+/// Verifies a user's password, and returns the auth revision at which it was set.
 async fn check_password(call: &Call, name: &str, password: String) -> Result<u64> {
     let auth = current(call).await?;
     Error::NO_AUTH.unless(auth.is_enabled)?;
     let user = auth.user(name).ok().filter(|user| user.has_password());
-    // So one connection cannot keep all others from logging in.
-    let _turn = call.account.password_turn.lock().await;
+    // One check at a time per connection, so that it cannot starve the logins of others.
+    let _guard = call.account.password_lock.lock().await;
     if let Some(user) = user
         && (call.member.passwords.matches(password, user.hash.clone())).await?
     {
         return Ok(user.since);
     }
-    call.account.hit(crate::hits::Limit::WrongLogin);
+    call.account.hit(crate::limit_hits::Limit::WrongLogin);
     Err(Error::WRONG_LOGIN)
 }
 

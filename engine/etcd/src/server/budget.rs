@@ -1,9 +1,15 @@
-//! Bounds what clients can make this member hold, for each connection and for all.
+//! Limits on the calls and memory that clients can tie up in this member.
 //!
-//! Each kind of call has pools of its own, so that no kind can starve another.
+//! Each resource has its own [`Pool`], so that one kind of call cannot starve another. Every pool
+//! has a per-connection limit, tracked by an [`Account`], and a global limit, tracked by the
+//! [`Budget`]. A [`Charge`] reserves capacity from both and releases it on drop.
+//!
+//! New calls and request bytes are rejected when their pool is full, while responses wait for
+//! capacity. If the pool of unsent bytes stops making progress, the connections that hold the most
+//! are closed.
 
 use crate::api::error::{Error, Result};
-use crate::hits::Limit;
+use crate::limit_hits::Limit;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::net::SocketAddr;
@@ -16,28 +22,31 @@ use tokio::time::{sleep, timeout};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Pool {
-    /// Calls that end by themselves.
+    /// The pool that limits concurrent short-lived unary calls.
     Calls,
-    /// Streams, and calls that wait for a lock.
+    /// The pool that limits open streams and calls that are waiting for a lock.
     Streams,
-    /// The streams that keep leases alive, or watch the health.
+    /// The pool that limits lease keep-alive streams and health watch streams.
     Renewals,
-    /// Each takes a thread and keeps a view of the store.
+    /// The pool that limits concurrent backups, each of which holds a thread and a snapshot of the
+    /// store.
     Backups,
-    /// The bytes of single requests.
+    /// The pool that limits the bytes of unary requests.
     Requests,
-    /// The bytes of requests that their streams have yet to read.
+    /// The pool that limits request bytes buffered on streams but not yet processed.
     Backlog,
-    /// The bytes of lists that point at the keys of responses.
+    /// The pool that limits the memory for lists of key references in pending responses.
     Lists,
-    /// The encoded bytes that wait for their socket. Their streams have the window for them.
+    /// The pool that limits encoded response bytes that have passed HTTP/2 flow control and are
+    /// waiting for the socket.
     Chunks,
-    /// The bytes of unsent events that the history no longer has.
+    /// The pool that limits the bytes of unsent watch events that have been compacted out of the
+    /// history.
     Compacted,
 }
 
 const POOLS: usize = 9;
-/// The limit of each pool for a connection, and for all.
+/// The per-connection limit, global limit and hit counter of each pool.
 const LIMITS: [(usize, usize, Limit); POOLS] = [
     (8192, 32_768, Limit::Calls),
     (65_536, 131_072, Limit::Streams),
@@ -49,23 +58,26 @@ const LIMITS: [(usize, usize, Limit); POOLS] = [
     (32 << 20, 256 << 20, Limit::Chunks),
     (128 << 20, 256 << 20, Limit::Compacted),
 ];
-/// More streams of HTTP/2 than a connection can have calls, so that a refusal always has one.
+/// The maximum number of concurrent HTTP/2 streams per connection. It exceeds the call limits, so
+/// that an excess call can still open a stream and receive its rejection.
 pub const STREAMS_MAX: u32 = 1 << 17;
-/// Smaller amounts of bytes are not counted, where the number of calls bounds them.
+/// The size up to which buffers are exempt from memory accounting. The limit on concurrent calls
+/// already bounds their total.
 pub const FREE_BYTES: usize = 4096;
-/// A connection is closed if its socket takes nothing for so long.
+/// How long a connection's socket may accept no data before the connection is closed.
 pub const STALL: Duration = Duration::from_secs(30);
-/// The largest holders are closed if a whole pool stands still so long.
-const STANDSTILL: Duration = Duration::from_secs(3);
+/// How long a global pool may make no progress before the connections that hold most of it are
+/// closed.
+const POOL_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A list that waits looks for room so often.
+/// The retry interval of a response that is waiting for memory for its result list.
 const LIST_RETRY: Duration = Duration::from_millis(10);
 
 struct Share {
     free: Semaphore,
-    /// The lists that wait for it.
+    /// The number of responses waiting for memory from this pool for their result lists.
     waiting: AtomicUsize,
-    /// How often a wait has ended.
+    /// The number of completed waits for capacity, used to detect a stalled pool.
     grants: AtomicU64,
 }
 
@@ -85,7 +97,7 @@ impl Share {
     }
 }
 
-/// Counts a list that waits, until this is dropped.
+/// A guard that counts as one waiter on a pool until it is dropped.
 struct Waiting<'a>(&'a Share);
 
 impl<'a> Waiting<'a> {
@@ -106,18 +118,18 @@ pub struct Budget {
     accounts: Mutex<Vec<Weak<Account>>>,
 }
 
-/// The share of one connection.
+/// The resource accounting of one client connection.
 pub struct Account {
     budget: Arc<Budget>,
     pools: [Share; POOLS],
     pub client: SocketAddr,
-    /// A connection has one password checked at a time.
-    pub password_turn: tokio::sync::Mutex<()>,
-    /// The connection must close.
+    /// A lock that limits the connection to one password hash or check at a time.
+    pub password_lock: tokio::sync::Mutex<()>,
+    /// Notified when the connection must be closed.
     pub evicted: Notify,
 }
 
-/// An amount of a pool, until this is dropped.
+/// A reservation of capacity in a resource pool, released on drop.
 #[derive(Default)]
 pub struct Charge(Option<(Arc<Account>, Pool, usize)>);
 
@@ -126,7 +138,8 @@ impl Charge {
         self.0.as_ref().map_or(0, |(_, _, amount)| *amount)
     }
 
-    /// Few bytes count as none.
+    /// Reduces the reservation to at most `bytes`. Releases it entirely if `bytes` is at most
+    /// `FREE_BYTES`.
     pub fn shrink_to(&mut self, bytes: usize) {
         if let Some((account, pool, amount)) = &mut self.0 {
             let kept = if bytes > FREE_BYTES { bytes } else { 0 }.min(*amount);
@@ -137,7 +150,7 @@ impl Charge {
         }
     }
 
-    /// Whether it holds something for which another call waits.
+    /// Returns whether this reservation holds capacity that another call is waiting for.
     pub fn is_wanted(&self) -> bool {
         self.0.as_ref().is_some_and(|(account, pool, amount)| {
             let has_waiting = |share: &&Share| share.waiting.load(Ordering::Relaxed) > 0;
@@ -165,7 +178,7 @@ impl Budget {
             budget: Arc::clone(self),
             pools: LIMITS.map(|(own, ..)| Share::new(own)),
             client,
-            password_turn: tokio::sync::Mutex::default(),
+            password_lock: tokio::sync::Mutex::default(),
             evicted: Notify::new(),
         });
         let mut accounts = self.accounts.lock();
@@ -176,7 +189,7 @@ impl Budget {
         account
     }
 
-    /// Closes the largest holders, until half of the pool is free.
+    /// Closes the connections that hold the most of `pool`, until half of it is free.
     fn evict(&self, pool: usize) {
         let held = |one: &Account| LIMITS[pool].0 - one.pools[pool].free.available_permits();
         let mut holders: Vec<_> = (self.accounts.lock().iter())
@@ -204,12 +217,14 @@ impl Account {
         limit.hit(Some(self.client));
     }
 
-    /// More than a quarter of the connection's limit counts as that quarter, to leave room.
+    /// Caps the amount charged for one reservation at a quarter of the per-connection limit, to
+    /// leave capacity for other calls.
     fn counted(pool: Pool, amount: usize) -> usize {
         amount.min(LIMITS[pool as usize].0 / 4)
     }
 
-    /// Fails if the pool is full.
+    /// Reserves `amount` from `pool` without waiting. Fails if the connection's limit or the global
+    /// limit is reached.
     pub fn try_take(self: &Arc<Self>, pool: Pool, amount: usize) -> Result<Charge> {
         let amount = Self::counted(pool, amount);
         let take = |share: &'_ Share| {
@@ -228,8 +243,11 @@ impl Account {
         Ok(Charge(Some((Arc::clone(self), pool, amount))))
     }
 
-    /// A list may take half of what is free. So it never waits for larger lists, only for those of
-    /// about its size. Fails with the share that is too full.
+    /// Tries to reserve memory for a response's result list. On failure, returns the pool that
+    /// lacks capacity.
+    ///
+    /// A list may use at most half of the free capacity, so that large lists cannot block much
+    /// smaller ones.
     fn try_take_list(self: &Arc<Self>, bytes: usize) -> std::result::Result<Charge, &Share> {
         if bytes <= FREE_BYTES {
             return Ok(Charge::default());
@@ -251,7 +269,8 @@ impl Account {
         self.try_take_list(bytes).ok()
     }
 
-    /// Waits for the bytes of a list. Calls that have stopped reading give way meanwhile.
+    /// Reserves memory for a response's result list, waiting if necessary. While it waits, calls
+    /// whose clients have stopped reading are cancelled to free their lists.
     pub async fn take_list(self: &Arc<Self>, bytes: usize) -> Charge {
         let mut waiting = None;
         loop {
@@ -267,7 +286,7 @@ impl Account {
         }
     }
 
-    /// Waits for the bytes of a chunk.
+    /// Reserves memory for an encoded response chunk, waiting if necessary.
     pub async fn take_chunk(self: &Arc<Self>, bytes: usize) -> Result<Charge> {
         match self.try_take(Pool::Chunks, bytes) {
             Ok(charge) => Ok(charge),
@@ -284,7 +303,7 @@ impl Account {
         let (mut waiting, grants) = (pin!(shared.wait_for(bytes)), &shared.grants);
         loop {
             let before = grants.load(Ordering::Relaxed);
-            if let Ok(shared) = timeout(STANDSTILL, &mut waiting).await {
+            if let Ok(shared) = timeout(POOL_STALL_TIMEOUT, &mut waiting).await {
                 own.forget();
                 shared.forget();
                 return Ok(Charge(Some((Arc::clone(self), pool, bytes))));

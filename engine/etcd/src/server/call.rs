@@ -1,4 +1,4 @@
-//! What a function knows of its call, in gRPC or JSON.
+//! The per-call context that is passed to RPC handlers, for both gRPC and JSON.
 
 use super::budget::{Account, Charge};
 use super::member::{Member, unavailable};
@@ -14,24 +14,27 @@ use hyper::header::HeaderValue;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A refused call waits so long for a right that it may have got on another member.
-const SECOND_LOOK: Duration = Duration::from_secs(1);
+/// How long a denied call waits for this member to catch up, in case the permission was just
+/// granted through another member.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub struct Call {
     pub member: Arc<Member>,
     pub account: Arc<Account>,
     pub format: Format,
-    /// The client has sent the metadata `hasleader`.
+    /// Whether the client sent the `hasleader` metadata, which makes the call fail when there is no
+    /// leader.
     pub needs_leader: bool,
     pub caller: Caller,
-    /// The token that has named the caller. A stream can outlast it.
+    /// The auth token that identified the caller. It is kept for revalidation, because it can
+    /// expire while a stream is open.
     pub token: Option<Box<HeaderValue>>,
-    /// Why the token of a stream of watches does not count.
+    /// The reason why the auth token of a watch stream was rejected, if it was.
     pub login_error: Option<Box<Error>>,
 }
 
-/// A reply, and the charge for its lists.
+/// A response, together with the memory reservation for its result lists.
 pub struct Answer(pub Reply, pub Charge);
 
 impl Call {
@@ -43,7 +46,8 @@ impl Call {
         Answer(self.reply(message), Charge::default())
     }
 
-    /// The state checks the caller's right when it applies the command.
+    /// Proposes a command on behalf of the caller. The state machine checks the caller's
+    /// permissions when it applies the command.
     pub fn propose(
         &self,
         fill: impl FnOnce(&mut Command),
@@ -51,23 +55,28 @@ impl Call {
         self.member.propose_for(&self.caller, fill)
     }
 
-    /// Checks a right on this member's state, if authentication is enabled there.
+    /// Runs a permission check against the local state if authentication is enabled. A failed check
+    /// is retried once after catching up with the leader.
     pub async fn check(&self, check: impl Fn(&State) -> Result<()>) -> Result<()> {
         let machine = &self.member.machine;
-        if !machine.is_guarded() || check(&machine.lock()).is_ok() {
+        if !machine.is_auth_enabled() || check(&machine.lock()).is_ok() {
             return Ok(());
         }
-        let _ = Box::pin(tokio::time::timeout(SECOND_LOOK, self.member.catch_up())).await;
+        let _ = Box::pin(tokio::time::timeout(
+            RECHECK_TIMEOUT,
+            self.member.catch_up(),
+        ))
+        .await;
         check(&machine.lock())
     }
 
-    /// Does long work on another thread. Its result may take `bytes` of memory.
+    /// Runs slow `work` on a blocking thread, after reserving `bytes` of memory for its result.
     pub async fn scan<T: Send + 'static>(
         &self,
         bytes: usize,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<(T, Charge)> {
-        // Few calls come here, so the others do not carry its state.
+        // Boxed so that this rarely used path does not enlarge the future of every call.
         Box::pin(async {
             let charge = self.account.take_list(bytes).await;
             let thread = Arc::clone(&self.member.scans).acquire_owned().await;
@@ -80,8 +89,10 @@ impl Call {
         .await
     }
 
-    /// The same for work that also returns the bytes of its result, which are not known before. If
-    /// they have no room, it runs again when they have.
+    /// Runs slow `work` on a blocking thread when the size of its result is not known in advance.
+    ///
+    /// `work` returns its result and the size in bytes. If that much memory cannot be reserved, the
+    /// result is dropped and recomputed once it can.
     pub async fn scan_and_count<T: Send + 'static>(
         &self,
         work: impl Fn() -> (T, usize) + Send + Sync + 'static,
@@ -96,7 +107,8 @@ impl Call {
         self.scan(bytes, move || Ok(again().0)).await
     }
 
-    /// Runs work that waits for others, until this member can no longer serve it.
+    /// Runs long-lived `work`, and aborts it if this member shuts down, is stalled by a disk fault,
+    /// or loses a leader that the client requires.
     pub async fn until_interrupted<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             biased;

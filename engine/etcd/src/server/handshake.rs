@@ -1,10 +1,13 @@
-//! The handshake of TLS with a client, and the cause of its failure for the log. A connection
-//! ends when changed files no longer allow its certificate.
+//! TLS handshakes with clients.
+//!
+//! The certificate, CA and revocation list are reloaded when their files change. Open connections
+//! are then verified again, and closed if their client certificate is no longer accepted.
+//! Rejections are logged with their cause, subject to a rate limit.
 
 use super::socket::Stream;
 use crate::tls::Files;
 use parking_lot::Mutex;
-use quorate_engine::CertificateRules;
+use quorate_engine::{CertificateRules, client_chain_verifier};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -25,31 +28,33 @@ use tokio_rustls::TlsAcceptor;
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::X509Version;
 
-/// As in etcd.
+/// The TLS handshake timeout, which is the same as etcd's.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// In each period, the log gets one line for each cause, and at most `CAUSES_MAX` lines.
+/// The rate limit window for logging rejected connections. Within it, each cause is logged once, up
+/// to `CAUSES_MAX` causes.
 const LOG_PERIOD: Duration = Duration::from_secs(10);
 const CAUSES_MAX: usize = 16;
 
-/// Shakes hands with the newest sound contents of its files.
+/// A TLS acceptor that uses the most recent valid contents of its certificate files.
 pub struct Acceptor {
-    /// The config, and the verifier inside it.
+    /// The current TLS configuration and the client certificate verifier that it uses.
     current: watch::Sender<(Arc<ServerConfig>, Verifier)>,
-    tells_names: bool,
+    reports_names: bool,
     rejections: Mutex<Rejections>,
 }
 
-/// A connection after its handshake.
-pub(super) struct Greeted {
-    /// The stream inside TLS.
+/// A client connection that has completed its TLS handshake.
+pub(super) struct TlsConnection {
+    /// The decrypted byte stream.
     pub stream: Box<dyn Stream>,
     pub name: Option<Arc<str>>,
-    pub proof: Proof,
+    pub client_chain: ClientChain,
 }
 
-/// The certificates that a client has shown, and the changes of the files since then.
-pub(super) struct Proof {
+/// The certificate chain that a client presented, kept so that it can be verified again when the
+/// TLS files change.
+pub(super) struct ClientChain {
     chain: Vec<CertificateDer<'static>>,
     time: UnixTime,
     changes: watch::Receiver<(Arc<ServerConfig>, Verifier)>,
@@ -62,12 +67,14 @@ struct Rejections {
 }
 
 impl Acceptor {
-    /// `own` takes the place of the certificate in `files`. With `tells_names`, a handshake gives
-    /// the common name of the client's certificate.
+    /// Creates an acceptor that reloads `files` when they change.
+    ///
+    /// If `own` is set, it replaces the server certificate in `files`. If `reports_names` is true,
+    /// each handshake reports the common name of the client certificate.
     pub fn new(
         files: Files,
         own: Option<Arc<CertifiedKey>>,
-        tells_names: bool,
+        reports_names: bool,
     ) -> Result<Arc<Self>, String> {
         let read_identity = move |files: &Files| own.clone().map_or_else(|| files.identity(), Ok);
         let mut identity = read_identity(&files)?;
@@ -77,7 +84,7 @@ impl Acceptor {
         };
         let acceptor = Arc::new(Self {
             current: watch::Sender::new((config(&files, &identity, &verifier)?, verifier.clone())),
-            tells_names,
+            reports_names,
             rejections: Mutex::default(),
         });
         let followed = Arc::clone(&acceptor);
@@ -95,34 +102,35 @@ impl Acceptor {
         Ok(acceptor)
     }
 
-    /// `None`: the handshake has failed.
+    /// Performs the TLS handshake with a client. Returns `None` if it fails.
     pub(super) async fn accept(
         &self,
         stream: Box<dyn Stream>,
         client: SocketAddr,
-    ) -> Option<Greeted> {
+    ) -> Option<TlsConnection> {
         let mut changes = self.current.subscribe();
         let config = Arc::clone(&changes.borrow_and_update().0);
         let cause = match timeout(DEADLINE, TlsAcceptor::from(config).accept(stream)).await {
             Ok(Ok(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
-                let name = chain.filter(|_| self.tells_names).and_then(common_name);
+                let name = chain.filter(|_| self.reports_names).and_then(common_name);
                 let (chain, time) = (chain.unwrap_or_default().to_vec(), UnixTime::now());
-                let (stream, proof) = (
+                let (stream, client_chain) = (
                     Box::new(stream),
-                    Proof {
+                    ClientChain {
                         chain,
                         time,
                         changes,
                     },
                 );
-                return Some(Greeted {
+                return Some(TlsConnection {
                     stream,
                     name,
-                    proof,
+                    client_chain,
                 });
             }
-            // Probes connect and leave. They get no line.
+            // Plain I/O errors are not logged, because health probes connect and disconnect at
+            // once.
             Ok(Err(error)) => explain(error.get_ref()?.downcast_ref()?),
             Err(_) => format!("the handshake of TLS took more than {DEADLINE:?}"),
         };
@@ -130,13 +138,18 @@ impl Acceptor {
         None
     }
 
-    /// Waits until changed files refuse the certificate of a connection, and logs the cause.
-    pub(super) async fn until_refused(&self, mut proof: Proof, client: SocketAddr) {
-        if let Some((own, intermediates)) = proof.chain.split_first() {
-            while proof.changes.changed().await.is_ok() {
-                let verifier = proof.changes.borrow_and_update().1.clone();
-                let time = within_dates(proof.time, own);
-                if let Err(error) = verifier.verify_client_cert(own, intermediates, time) {
+    /// Waits until reloaded TLS files reject this connection's client certificate, then logs the
+    /// cause.
+    pub(super) async fn until_refused(&self, mut client_chain: ClientChain, client: SocketAddr) {
+        if let Some((own, intermediates)) = client_chain.chain.split_first() {
+            while client_chain.changes.changed().await.is_ok() {
+                let verifier = client_chain.changes.borrow_and_update().1.clone();
+                let time = within_dates(client_chain.time, own);
+                let verify_at = |time| verifier.verify_client_cert(own, intermediates, time);
+                // A CA that was renewed after the handshake was not valid yet at that time.
+                if let Err(error) = verify_at(time)
+                    && verify_at(UnixTime::now()).is_err()
+                {
                     let cause = format!("an open connection is closed: {}", explain(&error));
                     return self.log(client, cause);
                 }
@@ -157,8 +170,8 @@ impl Acceptor {
     }
 }
 
-/// Each config has its own store of sessions. So no client resumes a session that earlier files
-/// have allowed.
+/// Builds a TLS server configuration with a fresh session cache, so that clients cannot resume
+/// sessions that were accepted under earlier files.
 fn config(
     files: &Files,
     identity: &Arc<CertifiedKey>,
@@ -180,16 +193,13 @@ fn config(
 fn chain_verifier(files: &Files) -> Result<Arc<dyn ClientCertVerifier>, String> {
     match &*files.authority {
         "" => Ok(WebPkiClientVerifier::no_client_auth()),
-        path => WebPkiClientVerifier::builder_with_provider(
-            files.roots()?.into(),
-            default_provider().into(),
-        )
-        .build()
-        .map_err(|error| format!("cannot use {path}: {error}")),
+        path => client_chain_verifier(files.trusted()?)
+            .map_err(|error| format!("cannot use {path}: {error}")),
     }
 }
 
-/// A certificate may have expired before its handshake ended, if the session was resumed.
+/// Clamps `time` to the certificate's expiry. With session resumption, the certificate may already
+/// have expired by the time of the handshake.
 fn within_dates(time: UnixTime, own: &CertificateDer<'_>) -> UnixTime {
     let end_s = parse_x509_certificate(own).map(|(_, own)| own.validity().not_after.timestamp());
     let end_s = end_s.ok().and_then(|end_s| u64::try_from(end_s).ok());
@@ -198,7 +208,8 @@ fn within_dates(time: UnixTime, own: &CertificateDer<'_>) -> UnixTime {
     })
 }
 
-/// As in Go, the last of several common names counts.
+/// Returns the common name of the leaf certificate. As in Go, the last one wins if there are
+/// several.
 fn common_name(chain: &[CertificateDer<'_>]) -> Option<Arc<str>> {
     let (_, own) = parse_x509_certificate(chain.first()?).ok()?;
     let name = own.subject().iter_common_name().last()?.as_str().ok()?;
@@ -234,7 +245,8 @@ fn explain(error: &Error) -> String {
     cause.to_owned()
 }
 
-/// Checks the chain of a client's certificate, and then the revocation list and the names.
+/// A client certificate verifier that checks the chain, then the revocation list and the allowed
+/// names.
 #[derive(Clone)]
 struct Verifier {
     chains: Arc<dyn ClientCertVerifier>,
@@ -251,8 +263,8 @@ fn refusal(cause: impl Into<String>) -> Error {
     CertificateError::Other(OtherError(Arc::new(io::Error::other(cause.into())))).into()
 }
 
-/// The faults for which Go accepts a certificate and rustls does not.
-fn fault_of_form(certificate: &CertificateDer<'_>) -> Option<&'static str> {
+/// Returns an explanation if the certificate has a defect that Go tolerates but rustls rejects.
+fn unsupported_form(certificate: &CertificateDer<'_>) -> Option<&'static str> {
     let (_, own) = parse_x509_certificate(certificate).ok()?;
     if own.version() == X509Version::V1 {
         Some("the client's certificate has X.509 version 1. Make it again with an extension")
@@ -270,7 +282,7 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = (self.chains.verify_client_cert(own, intermediates, now))
-            .map_err(|error| fault_of_form(own).map_or(error, refusal))?;
+            .map_err(|error| unsupported_form(own).map_or(error, refusal))?;
         let chain: Vec<_> = [own].into_iter().chain(intermediates).collect();
         self.rules.check(&chain).map_err(refusal)?;
         Ok(verified)

@@ -1,9 +1,9 @@
-//! The service KV.
+//! etcd's KV service: Range, Put, DeleteRange, Txn and Compact.
 
 use super::budget::Charge;
 use super::call::{Answer, Call};
+use super::dry_run::check_response_size;
 use super::effects::reply;
-use super::rehearsal::rehearse;
 use super::sink::Sink;
 use crate::api::checks::check;
 use crate::api::error::{Error, Result, UNIMPLEMENTED, UNKNOWN};
@@ -18,9 +18,10 @@ use crate::state::txn::{self, Effect, Outcome};
 use parking_lot::MutexGuard;
 use prost::Message;
 
-/// A response of RangeStream has this many bytes, and one key more.
+/// The target size of one RangeStream response, which may be exceeded by one key-value pair.
 const STREAM_BYTES: i64 = 512 << 10;
-/// It reads so many keys at a time, so a slow client makes the member hold no long list.
+/// The number of keys that RangeStream reads at a time, so that a slow client does not pin a long
+/// result list.
 const STREAM_KEYS: usize = 256;
 
 pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
@@ -38,7 +39,7 @@ pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
 
 pub async fn delete(call: &Call, request: DeleteRequest) -> Result<Answer> {
     check_write(call, Op::Delete(&request), &request).await?;
-    rehearse(call, Op::Delete(&request)).await?;
+    check_response_size(call, Op::Delete(&request)).await?;
     let proposal = call.propose(|command| command.delete = Some(request.into()));
     answer_write(call, proposal.await?).await
 }
@@ -57,7 +58,8 @@ pub async fn txn(call: &Call, request: TxnRequest) -> Result<Answer> {
     }
 }
 
-/// Whether a Txn needs a linearizable read. `None`: it has more than Ranges.
+/// Returns whether a read-only Txn contains a linearizable Range, or `None` if the Txn contains any
+/// operation other than Range.
 fn reads_of(request: &TxnRequest) -> Option<bool> {
     let mut ops = request.success.iter().chain(&request.failure);
     ops.try_fold(false, |is_linearizable, one| match one.op() {
@@ -70,7 +72,7 @@ pub async fn run_txn(call: &Call, request: TxnRequest) -> Result<Outcome> {
     check_write(call, Op::Txn(&request), &request).await?;
     match reads_of(&request) {
         None => {
-            rehearse(call, Op::Txn(&request)).await?;
+            check_response_size(call, Op::Txn(&request)).await?;
             return call
                 .propose(|command| command.txn = Some(request.into()))
                 .await;
@@ -137,7 +139,8 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
     }
 }
 
-/// Its last response has `header`, `count` and `more`.
+/// Sends one page of keys as one or more RangeStream responses. Only the last carries `header`,
+/// `count` and `more`.
 async fn send_page(
     call: &Call,
     mut page: Found,
@@ -165,7 +168,8 @@ async fn send_page(
     send(header, page).await
 }
 
-/// The revision of the store, and the result of a Range.
+/// Executes a Range request. Returns the store's revision, the result, and the memory reservation
+/// for the result.
 pub async fn find(call: &Call, request: &RangeRequest) -> Result<(i64, Found, Charge)> {
     let (outcome, charge) =
         complete(call, read(call, request).await?, None, |outcome| outcome).await?;
@@ -175,21 +179,22 @@ pub async fn find(call: &Call, request: &RangeRequest) -> Result<(i64, Found, Ch
     Ok((outcome.revision, found, charge))
 }
 
-/// The state checks the rights again. This check keeps refused writes out of the log.
+/// Validates a write and checks its permissions, to keep rejected writes out of the log. The state
+/// machine checks the permissions again when it applies the write.
 async fn check_write(call: &Call, op: Op<'_>, request: &impl Message) -> Result<()> {
     check(op, call.member.limits.txn_ops)?;
     Error::TOO_LARGE.unless(request.encoded_len() <= call.member.limits.request_bytes)?;
-    call.check(|state| check_rights(call, op, state)).await
+    call.check(|state| check_permissions(call, op, state)).await
 }
 
-fn check_rights(call: &Call, op: Op<'_>, State { store, .. }: &State) -> Result<()> {
+fn check_permissions(call: &Call, op: Op<'_>, State { store, .. }: &State) -> Result<()> {
     store.auth.rights(&call.caller).check_op(op, &store.keys)
 }
 
-/// The state for a read, which is checked under the same lock.
+/// Locks the state for a read, and checks the caller's permissions under that same lock.
 async fn state_for<'a>(call: &'a Call, op: Op<'_>) -> Result<MutexGuard<'a, State>> {
     let state = call.member.state().await?;
-    check_rights(call, op, &state).map(|()| state)
+    check_permissions(call, op, &state).map(|()| state)
 }
 
 async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
@@ -201,8 +206,8 @@ async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
     txn::read(op, &mut state_for(call, op).await?.store.keys)
 }
 
-/// Carries out what is left of a long outcome, and `then`, on another thread. Without `steps`,
-/// its Ranges have the usual limit.
+/// Executes any deferred Ranges in `outcome` and passes the result to `then`, on a blocking thread
+/// if it is large. `steps` overrides the default work limit.
 async fn complete<T: Send + 'static>(
     call: &Call,
     mut outcome: Outcome,
@@ -223,7 +228,10 @@ async fn complete<T: Send + 'static>(
     Ok((result, charge))
 }
 
-/// The write is committed, so no limit may refuse it. The store can have grown since the rehearsal.
+/// Builds the response to a committed write.
+///
+/// No work limit applies, because the write can no longer be rejected, even if the store has grown
+/// since its dry run.
 pub async fn answer_write(call: &Call, outcome: Outcome) -> Result<Answer> {
     const STORED: &str = "the write is stored, but its response has more than 2 GiB";
     let answer = answer(call, outcome, Some(Steps(usize::MAX))).await?;

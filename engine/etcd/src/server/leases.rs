@@ -1,6 +1,7 @@
-//! The service Lease. Grants and revokes are commands, and only the leader knows the time left.
+//! etcd's Lease service. Grants and revocations go through the log, but only the leader tracks the
+//! remaining TTLs.
 
-use super::admission::{Right, check_token_again};
+use super::admission::{Requirement, check_token_again};
 use super::call::{Answer, Call};
 use super::member::random_id;
 use super::sink::Sink;
@@ -32,7 +33,7 @@ pub async fn revoke(call: &Call, lease: LeaseId) -> Result<Answer> {
     kv::answer_write(call, proposal.await?).await
 }
 
-/// The caller must have this access to all keys of these leases.
+/// Checks that the caller has `access` to every key attached to the given leases.
 fn check_leases(
     store: &Store,
     caller: &Caller,
@@ -44,7 +45,8 @@ fn check_leases(
     leases.try_for_each(|id| rights.check_lease(access, id, &store.keys))
 }
 
-/// All requests that have arrived go to the leader together.
+/// Serves a LeaseKeepAlive stream. Requests that have already arrived are forwarded to the leader
+/// in one batch.
 pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
     while let Some(first) = source.next().await? {
         let (mut next, mut leases) = (Some(first), Vec::new());
@@ -52,7 +54,7 @@ pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()>
             leases.push(call.format.decode::<LeaseId>(request)?.id);
             next = match leases.len() {
                 renewals::LEASES_MAX => None,
-                _ => source.next_at_hand()?,
+                _ => source.next_buffered()?,
             };
         }
         let may_renew = |state: &State| {
@@ -64,7 +66,7 @@ pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()>
                 leases.iter().copied(),
             )
         };
-        check_token_again(call, Right::Login).await?;
+        check_token_again(call, Requirement::Login).await?;
         call.check(may_renew).await?;
         let (header, ttls) = renewals::renew(&call.member, leases.clone()).await?;
         for (id, ttl) in leases.into_iter().zip(ttls) {
@@ -109,7 +111,7 @@ pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<
 pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
     call.member.catch_up().await?;
     let head = call.reply(&Done {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
     });
     let (store, caller) = (
         call.member.state().await?.store.clone(),

@@ -4,11 +4,11 @@ use super::budget::{Budget, STALL};
 use super::handshake::Acceptor;
 use super::member::Member;
 use super::port::{Accepted, Listening};
+pub use super::routes::Apis;
 use super::routes::Connection;
-pub use super::routes::Offer;
 use super::socket::{PREFACE, Socket, Stream};
 use super::{http1, http2};
-use crate::hits::Limit;
+use crate::limit_hits::Limit;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,10 +17,11 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-/// A connection must begin its first request within this time. Clients of gRPC connect again.
+/// The time within which a new connection must start its first request. gRPC clients reconnect if
+/// it is closed.
 const FIRST_REQUEST: Duration = Duration::from_secs(60);
 
-/// The first byte of a handshake of TLS. No request of HTTP begins with it.
+/// The first byte of a TLS handshake, which no HTTP request starts with.
 const TLS_HANDSHAKE: u8 = 22;
 
 pub struct Port {
@@ -28,14 +29,14 @@ pub struct Port {
     pub schemes: Schemes,
 }
 
-/// The calls that a port serves without TLS, and with it.
+/// The APIs that a port serves over plaintext and over TLS.
 #[derive(Clone, Default)]
 pub struct Schemes {
-    pub plain: Option<Offer>,
-    pub tls: Option<(Arc<Acceptor>, Offer)>,
+    pub plain: Option<Apis>,
+    pub tls: Option<(Arc<Acceptor>, Apis)>,
 }
 
-/// All ports share this.
+/// The server state shared by all client ports.
 pub struct Server {
     member: Arc<Member>,
     budget: Arc<Budget>,
@@ -62,7 +63,7 @@ impl Server {
                 (Ok((stream, client)), Ok(place)) => {
                     let (server, schemes) = (Arc::clone(&self), port.schemes.clone());
                     tokio::spawn(async move {
-                        server.greet(stream, client, schemes).await;
+                        server.negotiate(stream, client, schemes).await;
                         drop(place);
                     });
                 }
@@ -75,7 +76,7 @@ impl Server {
         }
     }
 
-    /// Ends the streams, and gives the other calls a moment.
+    /// Shuts down gracefully: ends all streams, and gives other calls up to 2 s to finish.
     pub async fn stop(&self) {
         (self.member.condition).send_modify(|condition| condition.is_stopping = true);
         let _ = timeout(
@@ -85,7 +86,7 @@ impl Server {
         .await;
     }
 
-    async fn greet(&self, stream: Accepted, client: SocketAddr, mut schemes: Schemes) {
+    async fn negotiate(&self, stream: Accepted, client: SocketAddr, mut schemes: Schemes) {
         if schemes.plain.is_some() && schemes.tls.is_some() {
             match timeout(FIRST_REQUEST, stream.first_byte()).await {
                 Ok(Some(TLS_HANDSHAKE)) => schemes.plain = None,
@@ -93,16 +94,16 @@ impl Server {
                 _ => return,
             }
         }
-        if let Some(offer) = schemes.plain {
-            self.serve(stream.boxed(), client, offer, None).await;
-        } else if let Some((tls, offer)) = schemes.tls
-            && let Some(greeted) = tls.accept(stream.boxed(), client).await
+        if let Some(apis) = schemes.plain {
+            self.serve(stream.boxed(), client, apis, None).await;
+        } else if let Some((tls, apis)) = schemes.tls
+            && let Some(accepted) = tls.accept(stream.boxed(), client).await
         {
             tokio::select! {
                 biased;
-                // It comes first, because the files may have changed during the handshake.
-                () = tls.until_refused(greeted.proof, client) => {}
-                () = self.serve(greeted.stream, client, offer, greeted.name) => {}
+                // Polled first, because the TLS files may have changed during the handshake.
+                () = tls.until_refused(accepted.client_chain, client) => {}
+                () = self.serve(accepted.stream, client, apis, accepted.name) => {}
             }
         }
     }
@@ -111,11 +112,11 @@ impl Server {
         &self,
         mut stream: Box<dyn Stream>,
         client: SocketAddr,
-        offer: Offer,
+        apis: Apis,
         certificate_name: Option<Arc<str>>,
     ) {
         let (member, account) = (Arc::clone(&self.member), self.budget.open(client));
-        let connection = Arc::new(Connection::new(member, account, offer, certificate_name));
+        let connection = Arc::new(Connection::new(member, account, apis, certificate_name));
         let ending = || async {
             let mut condition = self.member.condition.subscribe();
             let _ = timeout(FIRST_REQUEST, condition.wait_for(|now| now.is_stopping)).await;
@@ -150,7 +151,7 @@ impl Server {
     }
 }
 
-/// Enough of them to tell HTTP/2 from HTTP/1. `None`: the client has left.
+/// Reads enough bytes to distinguish HTTP/2 from HTTP/1. Returns `None` if the client disconnects.
 async fn first_bytes(stream: &mut Box<dyn Stream>) -> Option<Vec<u8>> {
     let mut received = Vec::with_capacity(PREFACE.len());
     while received.len() < PREFACE.len() && PREFACE.starts_with(&received) {

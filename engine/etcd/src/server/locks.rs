@@ -1,6 +1,8 @@
-//! The services Lock and Election. They use the keys of the Go client's recipes, so both can mix.
+//! etcd's Lock and Election services.
 //!
-//! Each claim is the key `NAME/LEASE`. The oldest one holds the lock, or leads.
+//! Each contender writes a *claim*, which is the key `NAME/LEASE`. The claim with the lowest create
+//! revision holds the lock or leads, and every other contender watches the claim just before its
+//! own. The Go client's `concurrency` recipes use the same keys, so the two interoperate.
 
 use super::budget::Charge;
 use super::call::{Answer, Call};
@@ -22,7 +24,7 @@ use crate::state::txn::Effect;
 use crate::state::watches::Progress;
 use bytes::Bytes;
 
-/// The lease of a claim that names none.
+/// The TTL in seconds of the lease that is granted when a Lock or Campaign request specifies none.
 const DEFAULT_TTL: i64 = 60;
 
 pub async fn lock(call: &Call, claim: Claim) -> Result<Answer> {
@@ -43,7 +45,7 @@ pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result
     )
     .await?;
     Ok(call.answer(&Done {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
     }))
 }
 
@@ -105,7 +107,7 @@ async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
     }
 }
 
-/// A `LeaderResponse` that shares the memory of its value.
+/// Builds a `LeaderResponse` for the leader's key, without copying a large value.
 fn show(call: &Call, revision: i64, first: &Entry) -> Reply {
     let head = call.reply(&Done {
         header: call.member.header(revision),
@@ -117,7 +119,8 @@ fn given(leader: Option<LeaderKey>) -> Result<LeaderKey> {
     leader.ok_or(Error::new(UNKNOWN, "\"leader\" field must be provided"))
 }
 
-/// The oldest or the newest claim.
+/// Builds a Range request for the oldest (ascending order) or newest (descending order) contender
+/// key of a lock or election.
 fn claims(name: &[u8], sort_order: i32) -> RangeRequest {
     let [key, range_end] = [b"/", b"0"].map(|end| [name, end].concat().into());
     RangeRequest {
@@ -136,8 +139,8 @@ async fn first_of(call: &Call, range: &RangeRequest) -> Result<(i64, Option<Entr
         .map(|(revision, mut found, _)| (revision, found.entries.pop()))
 }
 
-/// Waits for a change after `revision` in these intervals, and returns its revision. That is 0 if
-/// Compact has passed it.
+/// Waits for a change after `revision` in any of the key ranges. Returns the revision of the
+/// change, or 0 if that part of the history has been compacted.
 async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64) -> Result<i64> {
     let watcher = Watcher::open(call);
     for &(key, end) in intervals {
@@ -168,7 +171,8 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
     }
 }
 
-/// Puts or deletes the key of a claim, if it was created at its revision.
+/// Updates a contender's key, or deletes it if `value` is `None`, provided its create revision is
+/// still `own.rev`. Returns the store's revision and whether the write happened.
 async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64, bool)> {
     let key = own.key.clone();
     let compare = Compare {
@@ -206,21 +210,23 @@ async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64,
     ))
 }
 
-/// The Txn that withdraws a claim, if its call ends without the lock.
+/// A drop guard that removes a contender's key if its call ends without acquiring the lock.
 struct Waiting(Option<(Call, TxnRequest)>);
 
 impl Drop for Waiting {
     fn drop(&mut self) {
         if let Some((mut call, txn)) = self.0.take() {
-            // The call may have ended because its user has lost the right.
+            // Act as the member, because the call may have ended when its user lost permission.
             call.caller = Caller::member();
             tokio::spawn(async move { kv::run_txn(&call, txn).await });
         }
     }
 }
 
-/// It may come late. So it spares a claim that another call has written since, and one that has
-/// become the oldest, which its client may have taken in another way.
+/// Builds the Txn that removes an abandoned contender key.
+///
+/// The Txn may be applied late. It therefore keeps the key if another call has rewritten it, or if
+/// it has become the oldest, since the client may have acquired the lock in another way.
 fn withdrawal(own: &LeaderKey, written: i64) -> TxnRequest {
     let RangeRequest { key, range_end, .. } = claims(&own.name, order::NONE);
     let is_oldest = Compare {
@@ -253,7 +259,7 @@ fn withdrawal(own: &LeaderKey, written: i64) -> TxnRequest {
     }
 }
 
-/// Writes a claim, or writes it again.
+/// Joins the queue for a lock or election by creating or overwriting the caller's contender key.
 async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
     let Claim {
         name,
@@ -304,7 +310,8 @@ async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
     let keys = Interval(&queue.key, &queue.range_end);
     call.check(|state| (state.store.auth.rights(&call.caller)).check_keys(Access::Read, keys))
         .await?;
-    // The task goes on if the client leaves during the write, and then withdraws the claim.
+    // A separate task completes the write even if the client disconnects, and then withdraws the
+    // claim.
     let (own, mut waiting) = tokio::spawn(enter(call.clone(), claim))
         .await
         .map_err(|_| Error::STOPPED)??;

@@ -1,4 +1,4 @@
-//! The service Maintenance.
+//! etcd's Maintenance service: alarms, status, hashes and leadership transfer.
 
 use super::call::{Answer, Call};
 use super::member::{Member, TIMEOUT, member_id};
@@ -13,7 +13,7 @@ use crate::state::machine::Machine;
 use quorate_engine::{Fault, StateMachine, Status};
 use std::hash::Hasher;
 
-/// It lasts for as long as the store or the disk is full.
+/// Returns a NOSPACE alarm for this member if the store has reached its quota or the disk is full.
 fn own_alarm(member: &Member) -> Option<Alarm> {
     let is_full = member.machine.lock().store.bytes() >= member.limits.quota;
     (is_full || member.health().is_disk_full).then_some(Alarm {
@@ -55,14 +55,14 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
         );
     }
     Ok(call.answer(&AlarmResponse {
-        header: member.header_of_now(),
+        header: member.current_header(),
         alarms: listed,
     }))
 }
 
 pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     let (member, status) = (&call.member, call.member.node.status());
-    let (header, alarms) = (member.header_of_now(), alarms(member));
+    let (header, alarms) = (member.current_header(), alarms(member));
     let alarms = alarms.iter().map(|one| match one.alarm {
         alarm::CORRUPT => format!("memberID:{} alarm:CORRUPT", one.member_id),
         _ => format!("memberID:{} alarm:NOSPACE", one.member_id),
@@ -89,7 +89,8 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     }))
 }
 
-/// Clients match etcd's words for a lost leader.
+/// Returns the error messages for a Status response. A missing leader is reported in etcd's
+/// wording, because clients match on it.
 fn errors(status: &Status) -> impl Iterator<Item = String> {
     let no_leader = status
         .leader
@@ -104,10 +105,10 @@ fn errors(status: &Status) -> impl Iterator<Item = String> {
         .chain(fault.map(|fault| fault.to_string()))
 }
 
-/// Defragment has nothing to do.
+/// Responds with only a header. Used for RPCs that are no-ops here, such as Defragment.
 pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
     Ok(call.answer(&Done {
-        header: call.member.header_of_now(),
+        header: call.member.current_header(),
     }))
 }
 
@@ -141,7 +142,8 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer
     Ok(call.answer(&response))
 }
 
-/// Raises the state to its newest version. No member can go back to an older release afterwards.
+/// Upgrades the cluster to the newest state version. Members cannot be downgraded to an older
+/// release afterwards.
 pub async fn upgrade(call: &Call, _: Empty) -> Result<Answer> {
     if let Err(error) = call.member.node.raise_version(Machine::VERSION).await {
         let mut text = error.to_string().replace("quorate-engine", "quorate-etcd");

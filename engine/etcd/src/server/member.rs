@@ -1,4 +1,4 @@
-//! One member as the calls see it: its node, its state, and its limits.
+//! The local cluster member, through which RPC handlers read the state and propose commands.
 
 use super::passwords::Passwords;
 use super::tokens::Tokens;
@@ -15,10 +15,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Semaphore, SetOnce, mpsc, oneshot, watch};
 
-/// A call fails after this time without a quorum.
+/// How long a call waits for the quorum before it fails.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A member that cannot follow may still have all that a read needs. It finds out in this time.
+/// The timeout for a linearizable read on a member that is stalled by a disk fault. The read is
+/// still attempted, because the local state may be recent enough.
 const STUCK_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[derive(Clone)]
@@ -29,43 +30,47 @@ pub struct Limits {
     pub progress_interval: Duration,
 }
 
-/// The settings for logins and for the member calls.
+/// The settings for authentication and membership changes.
 pub struct Rules {
     pub tokens: Tokens,
     pub bcrypt_cost: u32,
     pub learners_max: u32,
-    /// A member call is refused if it leaves a majority that has never run.
+    /// Whether to reject a membership change after which the started voters would not form a
+    /// majority (`--strict-reconfig-check`).
     pub is_strict: bool,
 }
 
-/// The place of a member among the others.
+/// The identity of this member and the cluster settings that it started with.
 pub struct Place {
     pub info: MemberInfo,
-    /// The voters of `--initial-cluster`, by which it can name those that have never run.
-    pub founders: Vec<MemberInfo>,
-    /// Its peer URL, if peers need no certificate.
+    /// The other members listed in `--initial-cluster`, used to name voters that have never
+    /// started.
+    pub initial_members: Vec<MemberInfo>,
+    /// This member's peer listener URL, if it accepts peers without a certificate.
     pub open_peer_port: Option<String>,
-    /// It has `--force-new-cluster`, so all other members must go.
+    /// Whether the member was started with `--force-new-cluster`, and must therefore remove all
+    /// other members.
     pub is_forced: bool,
-    /// Its peer URL is that of a MemberUpdate, and not the choice of its flags.
+    /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
     pub follows_update: bool,
 }
 
-/// What makes calls end or fail.
+/// The health and lifecycle state of a member, which decides whether calls are aborted or rejected.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Condition {
-    /// It has run for some seconds without a leader that has a majority.
+    /// Whether the member has been without a quorum-backed leader for several seconds.
     pub is_cut_off: bool,
-    /// The fault of its disk, while that keeps it from following. Clients must use other members.
+    /// The disk fault that currently prevents this member from following the log, if any. Clients
+    /// must then use other members.
     pub stuck: Option<Fault>,
     pub is_stopping: bool,
-    /// MemberRemove has named it, and it votes no more.
+    /// Whether the member was removed by MemberRemove and is no longer a voter.
     pub is_removed: bool,
 }
 
 pub struct Renewal {
     pub leases: Vec<i64>,
-    /// Gets a header, and the TTL of each lease.
+    /// The channel that receives the response header and the new TTL of each lease.
     pub done: oneshot::Sender<Result<(Option<Header>, Vec<i64>)>>,
 }
 
@@ -74,19 +79,20 @@ pub struct Member {
     pub machine: Machine,
     pub limits: Limits,
     pub info: MemberInfo,
-    pub founders: Vec<MemberInfo>,
+    pub initial_members: Vec<MemberInfo>,
     pub open_peer_port: Option<String>,
     pub is_forced: bool,
-    /// Its peer URL is that of a MemberUpdate, and not the choice of its flags.
+    /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
     pub follows_update: bool,
     pub tokens: Tokens,
     pub passwords: Passwords,
     pub learners_max: u32,
     pub is_strict: bool,
-    /// The cluster's id and its earlier terms. They are set when the state has caught up.
+    /// The cluster ID and the Raft term offset carried over from a restore or import. Set once the
+    /// member has caught up and is ready to serve.
     pub cluster: SetOnce<(u64, u64)>,
     pub condition: watch::Sender<Condition>,
-    /// The streams that wait for the leader to renew their leases.
+    /// The queue of lease renewals that are waiting to be sent to the leader.
     pub renewals: (
         mpsc::UnboundedSender<Renewal>,
         Mutex<mpsc::UnboundedReceiver<Renewal>>,
@@ -94,16 +100,17 @@ pub struct Member {
     pub leader_changes: AtomicU64,
     pub failed_proposals: AtomicU64,
     pub renewal_rounds: AtomicU64,
-    /// The threads for long reads.
+    /// A semaphore that limits the number of threads running slow reads.
     pub scans: std::sync::Arc<Semaphore>,
 }
 
-/// etcd's tools print a member's id in hex, and it then has the digits of the node's id.
+/// Converts a node ID to an etcd member ID. etcd's tools print member IDs in hex, so the result's
+/// hex digits equal the node ID's decimal digits.
 pub fn member_id(node_id: i32) -> u64 {
     u64::from_str_radix(&node_id.to_string(), 16).unwrap_or(0)
 }
 
-/// The reverse of [`member_id`].
+/// Converts an etcd member ID back to a node ID. This is the inverse of [`member_id`].
 pub fn node_id_of(member_id: u64) -> Option<i32> {
     format!("{member_id:x}").parse().ok()
 }
@@ -114,13 +121,13 @@ pub fn random_id() -> i64 {
         .max(1)
 }
 
-pub async fn in_time<T>(call: Pending<T>) -> Result<T> {
+pub async fn with_timeout<T>(call: Pending<T>) -> Result<T> {
     Ok(tokio::time::timeout(TIMEOUT, call)
         .await
         .map_err(|_| Error::TIMEOUT)??)
 }
 
-/// Clients try another member after this error.
+/// Converts a node fault to an UNAVAILABLE error, which makes clients try another member.
 pub fn unavailable(fault: Fault) -> Error {
     Error::new(UNAVAILABLE, format!("etcdserver: {fault}"))
 }
@@ -143,7 +150,7 @@ impl Member {
             machine,
             limits,
             info: place.info,
-            founders: place.founders,
+            initial_members: place.initial_members,
             open_peer_port: place.open_peer_port,
             is_forced: place.is_forced,
             follows_update: place.follows_update,
@@ -171,7 +178,7 @@ impl Member {
         })
     }
 
-    /// The active version of the state. It is 0 until this member has caught up.
+    /// Returns the cluster's active state version, or 0 until this member has caught up.
     pub fn version(&self) -> u16 {
         self.node.status().lowest_version
     }
@@ -180,7 +187,7 @@ impl Member {
         *self.condition.borrow()
     }
 
-    /// The state for a look at its keys. It waits while they are loaded from a snapshot.
+    /// Locks the state, first waiting for any snapshot that is being loaded.
     pub async fn loaded(&self) -> MutexGuard<'_, State> {
         loop {
             if let state = self.machine.lock()
@@ -192,7 +199,7 @@ impl Member {
         }
     }
 
-    /// The same for a call, which does not wait without end.
+    /// Locks the state, waiting at most `TIMEOUT` for any snapshot that is being loaded.
     pub async fn state(&self) -> Result<MutexGuard<'_, State>> {
         let loaded = tokio::time::timeout(TIMEOUT, self.loaded()).await;
         loaded.map_err(|_| Error::TIMEOUT)
@@ -202,12 +209,13 @@ impl Member {
         self.node.health()
     }
 
-    pub fn header_of_now(&self) -> Option<Header> {
+    pub fn current_header(&self) -> Option<Header> {
         let revision = self.machine.lock().store.keys.revision;
         self.header(revision)
     }
 
-    /// After a start the state is older than before, until it has caught up.
+    /// Waits until the member has caught up after startup. Until then, its state can be older than
+    /// what it served before the restart.
     pub async fn ready(&self) -> Result<()> {
         if !self.cluster.initialized() {
             Box::pin(tokio::time::timeout(TIMEOUT, self.cluster.wait()))
@@ -217,11 +225,12 @@ impl Member {
         Ok(())
     }
 
-    /// Makes the next look at the state linearizable.
+    /// Waits until the local state includes all committed writes, which makes the next read
+    /// linearizable.
     pub async fn catch_up(&self) -> Result<()> {
         let (read, stuck) = (self.node.read(|_| ()), self.condition().stuck);
         match stuck {
-            None => in_time(read).await,
+            None => with_timeout(read).await,
             Some(fault) => {
                 let result = Box::pin(tokio::time::timeout(STUCK_TIMEOUT, read)).await;
                 Ok(result.map_err(|_| unavailable(fault))??)
@@ -229,7 +238,7 @@ impl Member {
         }
     }
 
-    /// A command of the member itself.
+    /// Proposes a command on behalf of the member itself, which is exempt from permission checks.
     pub fn propose(
         &self,
         fill: impl FnOnce(&mut Command),
@@ -250,8 +259,8 @@ impl Member {
         self.commit(Some(epoch), encoded).await
     }
 
-    /// The version that a command needs, and its bytes. A call that waits holds only these, so its
-    /// task is small.
+    /// Encodes a command, and returns its required state version and its bytes. A pending call
+    /// keeps only these, so that its future stays small.
     fn encode(&self, mut command: Command, caller: &Caller) -> (u16, Vec<u8>) {
         command.quota = self.limits.quota;
         command.caller = (*caller != Caller::default()).then(|| caller.clone());
@@ -264,7 +273,8 @@ impl Member {
         (version, bytes): (u16, Vec<u8>),
     ) -> Result<Outcome> {
         let (start, stuck) = (Instant::now(), self.condition().stuck);
-        // The leader would commit it, and this member would never learn the result.
+        // Fail early: the leader would commit the command, but this member would never learn the
+        // result.
         stuck.map(unavailable).map_or(Ok(()), Err)?;
         loop {
             let timeout = TIMEOUT.saturating_sub(start.elapsed());

@@ -1,7 +1,8 @@
-//! The service Cluster. A call checks its change, writes it as a wish, and waits for `voters.rs`.
+//! etcd's Cluster service. A membership RPC validates the change and records it in the replicated
+//! roster as a pending change (a *wish*), which the leader carries out in `voters.rs`.
 
 use super::call::{Answer, Call};
-use super::member::{Member, in_time, member_id, node_id_of, random_id};
+use super::member::{Member, member_id, node_id_of, random_id, with_timeout};
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{
     MemberAddRequest, MemberAddResponse, MemberInfo, MemberListRequest, MemberListResponse,
@@ -15,13 +16,14 @@ use tokio::time::{sleep, timeout};
 
 const URLS_MAX: usize = 8;
 const URL_BYTES_MAX: usize = 300;
-/// A leader that is removed hands over first.
+/// How long an RPC waits for its membership change to complete. This allows for the leadership
+/// transfer that precedes the removal of a leader.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
-/// A learner that lacks more records is not ready for a promotion.
+/// The maximum number of records by which a learner may lag and still be promoted.
 const LAG_MAX: u64 = 10_000;
 
-/// All members, as this one knows them.
+/// Returns the member list according to this member's local state.
 pub fn listed(member: &Member) -> Vec<MemberInfo> {
     let voters = Vec::from_iter(member.node.status().voters.into_iter().map(member_id));
     let mut all = {
@@ -29,10 +31,14 @@ pub fn listed(member: &Member) -> Vec<MemberInfo> {
         store.roster.list(&store.cluster.members, &voters)
     };
     for one in all.iter_mut().filter(|one| one.name.is_empty()) {
-        if let Some(founder) = member.founders.iter().find(|first| first.id == one.id) {
-            one.name.clone_from(&founder.name);
+        if let Some(initial) = member
+            .initial_members
+            .iter()
+            .find(|first| first.id == one.id)
+        {
+            one.name.clone_from(&initial.name);
             if one.peer_urls.is_empty() {
-                one.peer_urls.clone_from(&founder.peer_urls);
+                one.peer_urls.clone_from(&initial.peer_urls);
             }
         }
     }
@@ -53,7 +59,8 @@ async fn list_now(call: &Call) -> Result<Answer> {
     list(call, MemberListRequest::default()).await
 }
 
-/// The members as of a linearizable read, for a call that changes them.
+/// Returns the member list, using a linearizable read. Fails if the state version does not support
+/// membership changes.
 async fn current(call: &Call) -> Result<Vec<MemberInfo>> {
     call.member.catch_up().await?;
     Error::NEEDS_UPGRADE.unless(call.member.version() >= 2)?;
@@ -65,8 +72,9 @@ async fn change(call: &Call, change: RosterChange) -> Result<()> {
     proposal.await.map(drop)
 }
 
-/// As etcd stores them. Installers find their member by this text.
-fn tidy_urls(urls: &[String]) -> Result<Vec<String>> {
+/// Validates peer URLs and normalizes them as etcd does, because installers find their member by
+/// comparing these strings.
+fn normalize_urls(urls: &[String]) -> Result<Vec<String>> {
     Error::BAD_URLS.unless((1..=URLS_MAX).contains(&urls.len()))?;
     let tidy = |url: &String| {
         let (scheme, address) = url.trim().split_once("://")?;
@@ -80,9 +88,10 @@ fn tidy_urls(urls: &[String]) -> Result<Vec<String>> {
     Ok(all)
 }
 
-/// The voters cannot grow before each first one has run, because the log must name its directory.
-async fn check_founders_have_run(call: &Call) -> Result<()> {
-    let peers = in_time(call.member.node.peers()).await?;
+/// Fails if an initial voter has never started. No voter can be added until then, because the log
+/// must record every voter's directory ID.
+async fn check_initial_voters_started(call: &Call) -> Result<()> {
+    let peers = with_timeout(call.member.node.peers()).await?;
     let announced = call.member.machine.lock().store.cluster.members.clone();
     let silent = peers
         .iter()
@@ -99,7 +108,8 @@ async fn check_founders_have_run(call: &Call) -> Result<()> {
     }
 }
 
-/// Most of these voters must have run before.
+/// Checks that a majority of `voters` has started at least once, if `--strict-reconfig-check` is
+/// enabled.
 fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) -> Result<()> {
     let has_run = Vec::from_iter(voters.map(|one| !one.name.is_empty()));
     let started = has_run.iter().filter(|has_run| **has_run).count();
@@ -107,7 +117,7 @@ fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) 
 }
 
 pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
-    let peer_urls = tidy_urls(&request.peer_urls)?;
+    let peer_urls = normalize_urls(&request.peer_urls)?;
     let all = current(call).await?;
     let new = MemberInfo {
         id: member_id((100_000_000 + random_id() % 900_000_000) as i32),
@@ -130,7 +140,7 @@ pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
     };
     check_urls_are_free(&seat, &all)?;
     if !new.is_learner {
-        check_founders_have_run(call).await?;
+        check_initial_voters_started(call).await?;
     }
     let addition = RosterChange {
         add: Some(seat),
@@ -146,7 +156,7 @@ pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
 }
 
 pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest) -> Result<Answer> {
-    let peer_urls = tidy_urls(&peer_urls)?;
+    let peer_urls = normalize_urls(&peer_urls)?;
     let all = current(call).await?;
     Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
     let seat = Seat {
@@ -175,11 +185,11 @@ pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Re
         let is_near = peer.log_end.is_some_and(|end| end + LAG_MAX >= committed);
         member_id(peer.id) == id && !peer.is_voter && peer.is_reachable && is_near
     };
-    let peers = in_time(call.member.node.peers()).await?;
+    let peers = with_timeout(call.member.node.peers()).await?;
     Error::LEARNER_BEHIND.unless(!learner.name.is_empty() && peers.iter().any(is_ready))?;
     let voters = all.iter().filter(|one| !one.is_learner || one.id == id);
     check_started(call, voters)?;
-    check_founders_have_run(call).await?;
+    check_initial_voters_started(call).await?;
     let roster = fulfil(call, id, wish::VOTE).await?;
     Error::NO_MEMBER.unless(!roster.removed.contains(&id))?;
     list_now(call).await
@@ -197,9 +207,10 @@ pub async fn remove(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Res
     list_now(call).await
 }
 
-/// Most of the other voters must run. A member that is about to vote counts once it runs.
+/// Checks that a majority of the voters that remain after removing `leaving` is reachable. A member
+/// that is about to become a voter counts if it is reachable.
 async fn check_staying(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<()> {
-    let peers = in_time(call.member.node.peers()).await?;
+    let peers = with_timeout(call.member.node.peers()).await?;
     let roster = call.member.machine.lock().store.roster.clone();
     let staying = peers.iter().filter(|peer| {
         let (id, wish) = (member_id(peer.id), roster.wish_of(member_id(peer.id)));
@@ -215,8 +226,13 @@ async fn check_staying(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<
     Error::UNHEALTHY.unless(running > staying.count() / 2)
 }
 
-/// Writes a wish, and waits until the leader has dealt with it. After a timeout the wish stays.
+/// Records a pending membership change and waits until the leader has processed it. The change
+/// remains pending after a timeout.
 async fn fulfil(call: &Call, id: u64, wish: i32) -> Result<Roster> {
+    assert!(
+        matches!(wish, wish::VOTE | wish::LEAVE),
+        "only a promotion or a removal is awaited"
+    );
     change(call, RosterChange::wish(id, wish)).await?;
     let settled = async {
         loop {

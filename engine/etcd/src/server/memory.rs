@@ -1,7 +1,7 @@
-//! Frees what Compact has given up, in slices. Calls and commands run between them.
+//! Frees compacted key versions in small batches, so that calls and commands can run in between.
 //!
-//! The slices run on the state's thread: the allocator returns pages to the system only from the
-//! thread that took them.
+//! The batches run on the state machine's thread, because the allocator returns pages to the OS
+//! only from the thread that allocated them.
 
 use super::member::Member;
 use crate::state::machine::Machine;
@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const TICK: Duration = Duration::from_millis(100);
-/// The memory of a member beside its store.
+/// The expected memory usage of a member, excluding its store.
 const BASE_BYTES: i64 = 256 << 20;
 const REPACK_SLICE_BYTES: i64 = 128 << 10;
 
-/// It runs as long as the member.
-pub async fn keep_tidy(member: Arc<Member>) {
-    // The bytes that had been given up at the last repacking.
+/// Frees compacted versions in an endless loop, and defragments the heap when resident memory far
+/// exceeds the store's size.
+pub async fn reclaim(member: Arc<Member>) {
+    // The total of compacted bytes at the time of the last repack.
     let mut repacked_at = 0;
     loop {
         tokio::time::sleep(TICK).await;
@@ -25,9 +26,9 @@ pub async fn keep_tidy(member: Arc<Member>) {
         while let Ok(true) = member.node.read_stale(Machine::sweep).await {}
         let (bytes, given_up) = {
             let keys = &member.machine.lock().store.keys;
-            (keys.bytes, keys.given_up_bytes())
+            (keys.bytes, keys.discarded_bytes())
         };
-        // It costs no more than the writes that have left the gaps.
+        // Amortize repacking, so that it costs no more than the writes that fragmented the heap.
         let is_earned = given_up.abs_diff(repacked_at) >= bytes.unsigned_abs();
         if is_earned && resident_bytes().is_some_and(|used| used > 2 * bytes + BASE_BYTES) {
             repacked_at = given_up;

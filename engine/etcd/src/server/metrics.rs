@@ -1,7 +1,7 @@
-//! The page for Prometheus. A metric has etcd's name if etcd has one with the same meaning.
+//! The Prometheus `/metrics` endpoint. A metric uses etcd's name if etcd has an equivalent.
 
 use super::member::Member;
-use super::{round_trips, socket, tally};
+use super::{call_metrics, round_trips, socket};
 use crate::api::messages::VERSION;
 use quorate_engine::Pending;
 use rustix::process::{Resource, getrlimit};
@@ -10,10 +10,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// Prometheus gives a scrape 10 s by default. The other metrics must arrive within that time.
+/// The timeout for collecting the engine's metrics. It is short enough that the other metrics are
+/// still served within Prometheus's default scrape timeout of 10 s.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The engine's metrics that get another name here: its name, our name, the type and the help.
+/// The engine metrics that are exported under etcd's names, as
+/// `[engine name, etcd name, type, help]`.
 const RENAMED: [[&str; 4]; 4] = [
     [
         "quorate_log_sync_seconds",
@@ -58,7 +60,8 @@ impl Text {
         self.line(format_args!("{name} {value}"));
     }
 
-    /// A gauge that is 1, with its fact in a label. Without a fact it has no sample.
+    /// Writes an info-style gauge with value 1 and `fact` as its label value. The sample is omitted
+    /// if `fact` is `None`.
     fn fact(&mut self, name: &str, label: &str, fact: Option<&str>) {
         self.family("gauge", name);
         if let Some(fact) = fact {
@@ -74,11 +77,13 @@ pub async fn text(member: &Member) -> String {
     write_state(&mut text, member);
     write_process(&mut text);
     write_engine(&mut text, &of_engine.ok().flatten().unwrap_or_default());
-    text.0 + &round_trips::metrics() + &tally::metrics() + &crate::hits::metric()
+    text.0 + &round_trips::metrics() + &call_metrics::metrics() + &crate::limit_hits::metric()
 }
 
-/// Each open call holds one of the engine's few threads, which changes of the members need too.
-/// So only one call is open at a time, also after its scrape has given up.
+/// Fetches the engine's metrics.
+///
+/// Only one request is in flight at a time, even after a scrape has timed out, because each
+/// occupies one of the few engine threads that membership changes also need.
 async fn ask_engine(member: &Member) -> Option<String> {
     static OPEN: Mutex<Option<Pending<String>>> = Mutex::const_new(None);
     let mut open = OPEN.lock().await;
@@ -172,7 +177,7 @@ fn write_process(text: &mut Text) {
     }
 }
 
-/// Takes a part of the engine's own page.
+/// Copies the process metrics and the metrics in `RENAMED` from the engine's Prometheus output.
 fn write_engine(text: &mut Text, page: &str) {
     let starts = ["process_", "# HELP process_", "# TYPE process_"];
     page.lines()

@@ -1,4 +1,4 @@
-//! The way of one response into a connection of HTTP/1 or HTTP/2.
+//! A common interface for writing one response to an HTTP/1 or HTTP/2 connection.
 
 use super::budget::Charge;
 use crate::api::reply::Reply;
@@ -13,10 +13,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// A message of HTTP/1 is encoded in parts of this size.
+/// The number of bytes of an HTTP/1 response message that are encoded at a time.
 const PART_BYTES: usize = 32 << 10;
 
-/// Bytes that `h2` holds until its socket takes them.
+/// Encoded response bytes and their memory reservation, held by `h2` until they are written to the
+/// socket.
 pub struct Chunk {
     bytes: Cursor<Vec<u8>>,
     _charge: Charge,
@@ -45,12 +46,13 @@ impl Buf for Chunk {
     }
 }
 
-/// One chunk of HTTP/1, which is encoded as its socket takes it. Some clients of the gateway take
-/// each chunk as one message, however large that is.
+/// A response message that is sent as a single HTTP/1 chunk and encoded as the socket drains. It
+/// must be one chunk, however large, because some gateway clients parse each chunk as a message.
 pub struct Message {
     part: Bytes,
     rest: Reply,
-    /// Signals each part that has left. Its end signals that all have.
+    /// A channel that signals each time part of the message has been written, and closes when all
+    /// of it has.
     progress: Option<watch::Sender<()>>,
 }
 
@@ -78,7 +80,8 @@ impl Buf for Message {
         if self.rest.is_sent() {
             return filled;
         }
-        // A chain of buffers would put the bytes that follow this message into the free slices.
+        // Fill the remaining slices, or a chained buffer would put the bytes that follow this
+        // message there.
         slices[filled..].fill(IoSlice::new(&[]));
         slices.len()
     }
@@ -92,7 +95,7 @@ impl Buf for Message {
     }
 }
 
-/// The body of a response of HTTP/1.
+/// A streaming HTTP/1 response body.
 pub struct Body {
     pub messages: mpsc::UnboundedReceiver<Message>,
     pub length: Option<usize>,
@@ -115,7 +118,7 @@ impl hyper::body::Body for Body {
     }
 }
 
-/// The head of a response. Its body is the length of what follows, if that is known.
+/// The status and headers of a response. The body slot holds the content length, if known.
 pub type Head = Response<Option<usize>>;
 
 pub enum Outlet {
@@ -129,10 +132,10 @@ pub enum Outlet {
     },
 }
 
-// A failure to send means that the client has left, and the call learns that from `poll_reset` or
-// from its channel.
+// Send errors are ignored. They mean that the client has disconnected, which the call learns from
+// `poll_reset` or from its channel.
 impl Outlet {
-    /// The channel of a response of HTTP/1.
+    /// Returns the channel that feeds an HTTP/1 response body, or `None` for HTTP/2.
     pub fn messages(&self) -> Option<mpsc::UnboundedSender<Message>> {
         match self {
             Self::Http1 { messages, .. } => Some(messages.clone()),
@@ -157,7 +160,8 @@ impl Outlet {
         }
     }
 
-    /// Hands bytes over without a wait. `charge` lasts while HTTP/2 holds them.
+    /// Queues a whole reply without waiting for flow control. With HTTP/2, `charge` is held until
+    /// the bytes are written.
     pub fn put(&mut self, mut reply: Reply, charge: Charge) {
         match self {
             Self::Http1 { messages, .. } => _ = messages.send(Message::new(reply, None)),
@@ -187,8 +191,8 @@ impl Outlet {
         }
     }
 
-    /// How many of `wanted` bytes the client of HTTP/2 takes now. `None`: it has left.
-    pub fn poll_room(&mut self, wanted: usize, cx: &mut Context<'_>) -> Poll<Option<usize>> {
+    /// Polls for HTTP/2 send capacity, up to `wanted` bytes. Yields `None` if the stream is closed.
+    pub fn poll_capacity(&mut self, wanted: usize, cx: &mut Context<'_>) -> Poll<Option<usize>> {
         let Some(body) = self.stream() else {
             return Poll::Ready(None);
         };
@@ -200,7 +204,7 @@ impl Outlet {
         .map(|room| room.map(|room| room.min(wanted)))
     }
 
-    /// Waits until the client of HTTP/2 has left.
+    /// Polls for the client resetting the HTTP/2 stream. Never becomes ready for HTTP/1.
     pub fn poll_reset(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match self {
             Self::Http1 { .. } => Poll::Pending,

@@ -1,4 +1,4 @@
-//! Finds the page for a path: the version, a probe, or the metrics.
+//! Routes the plain HTTP endpoints: version, health probes and metrics.
 
 use super::member::Member;
 use super::sink::Page;
@@ -23,7 +23,7 @@ pub async fn serve(member: &Member, uri: &Uri) -> Page {
             });
             (JSON, (200, all.to_string()))
         }
-        // etcd also shows its command line there, which can have secrets.
+        // Unlike etcd, omit the command line, which can contain secrets.
         "/debug/vars" => {
             let limit = getrlimit(Resource::Nofile).current;
             (
@@ -34,7 +34,7 @@ pub async fn serve(member: &Member, uri: &Uri) -> Page {
         "/metrics" => (PROMETHEUS, (200, metrics::text(member).await)),
         "/health" => (JSON, probes::health(member, query).await),
         path => match probes::run_checks(member, path, query).await {
-            Some(verdict) => (TEXT, verdict),
+            Some(report) => (TEXT, report),
             None => (TEXT, (404, "404 page not found\n".to_owned())),
         },
     };

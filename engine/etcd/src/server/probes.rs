@@ -1,12 +1,12 @@
-//! The probes `/health`, `/livez` and `/readyz`. Each returns a status of HTTP and a text.
+//! The `/health`, `/livez` and `/readyz` probes, each of which returns an HTTP status and a body.
 
 use super::maintenance::alarms;
-use super::member::{Member, in_time};
+use super::member::{Member, with_timeout};
 use crate::api::messages::alarm;
 use futures_util::future::join_all;
 use serde_json::json;
 
-/// The part of a URL after `?`.
+/// The query string of a URL.
 #[derive(Clone, Copy)]
 pub struct Query<'a>(pub &'a str);
 
@@ -30,8 +30,10 @@ enum Check {
     NonLearner,
 }
 
-/// The member ends by itself if its node fails. No restart frees a disk, finds a leader or loads a
-/// snapshot faster, so these are no checks of liveness.
+/// The checks behind `/livez`.
+///
+/// They are minimal because the member exits by itself if its node fails, and a restart would not
+/// help with a full disk, a missing leader or a slow snapshot load.
 const LIVE: &[Check] = &[Check::SerializableRead];
 const READY: &[Check] = &[
     Check::DataCorruption,
@@ -50,7 +52,7 @@ impl Check {
         }
     }
 
-    /// `None` if the check passes.
+    /// Runs the check, and returns the reason if it fails.
     async fn failure(self, member: &Member) -> Option<String> {
         match self {
             Self::DataCorruption => {
@@ -69,12 +71,15 @@ fn has_alarm(member: &Member, kind: i32) -> bool {
     alarms(member).iter().any(|one| one.alarm == kind)
 }
 
-/// A member that still catches up is busy with that, and passes.
+/// Checks that the state machine answers a local read.
+///
+/// The check passes without a read if the cluster is not initialized yet. It also does so whenever
+/// the member's state is out of date, whether it is catching up or has a fault.
 async fn serializable_read(member: &Member) -> Result<(), String> {
     if !member.cluster.initialized() || !member.health().is_current {
         return Ok(());
     }
-    let read = in_time(member.node.read_stale(|_| ())).await;
+    let read = with_timeout(member.node.read_stale(|_| ())).await;
     read.map_err(|error| error.to_string())
 }
 
@@ -104,7 +109,8 @@ pub async fn health(member: &Member, query: Query<'_>) -> (u16, String) {
     (status, text.to_string())
 }
 
-/// Serves `/livez`, `/readyz`, and one check below them. `None`: the path is none of these.
+/// Serves `/livez`, `/readyz`, or a single check such as `/readyz/non_learner`. Returns `None` for
+/// any other path.
 pub async fn run_checks(member: &Member, path: &str, query: Query<'_>) -> Option<(u16, String)> {
     let (all, rest) = [("/livez", LIVE), ("/readyz", READY)]
         .into_iter()

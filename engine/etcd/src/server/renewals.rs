@@ -1,7 +1,7 @@
-//! Asks the leader about leases. The renewals of all streams that wait share one question, and so
-//! one round of the quorum.
+//! Forwards lease renewals and TTL queries to the leader. Pending renewals from all streams are
+//! batched into one request, which costs one quorum round trip.
 
-use super::member::{Member, Renewal, TIMEOUT, in_time};
+use super::member::{Member, Renewal, TIMEOUT, with_timeout};
 use crate::api::error::{Error, Result};
 use crate::api::messages::{Header, LeaseResponse};
 use crate::api::schema::Message;
@@ -12,18 +12,21 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// A client counts a TTL from its arrival. So a later response of the leader is asked for again.
+/// The maximum latency at which the leader's response about a lease is still used. Slower requests
+/// are retried, because clients count the TTL from when they receive it.
 const FRESH: Duration = Duration::from_secs(1);
-/// The leases of one [`renew`], and of one question. That has up to 10 bytes for each, and the
-/// engine takes 32 KiB.
+/// The maximum number of leases in one [`renew`] call.
 pub const LEASES_MAX: usize = 1024;
+/// The maximum number of leases in one request to the leader. Each takes up to 10 bytes, and the
+/// engine accepts 32 KiB.
 const QUESTION_LEASES_MAX: usize = 3 * LEASES_MAX;
-/// So many questions are in flight.
-pub const ASKERS: usize = 3;
-/// Each asker has so many in flight to a leader that takes one lease at a time.
+/// The number of worker tasks that send renewal batches to the leader concurrently.
+pub const WORKERS: usize = 3;
+/// The number of concurrent requests per worker when the leader does not support batched renewals.
 const SINGLE_QUESTIONS: usize = 64;
 
-/// The TTL of each lease, which is 0 if it has ended.
+/// Renews `leases` at the leader. Returns a response header and each lease's TTL, which is 0 if it
+/// has expired.
 pub async fn renew(member: &Member, leases: Vec<i64>) -> Result<(Option<Header>, Vec<i64>)> {
     assert!(leases.len() <= LEASES_MAX);
     let (done, result) = oneshot::channel();
@@ -35,8 +38,8 @@ pub async fn renew(member: &Member, leases: Vec<i64>) -> Result<(Option<Header>,
         .ok_or(Error::TIMEOUT)?
 }
 
-/// One of the askers. It runs as long as the member.
-pub async fn keep_asking(member: &Member) {
+/// Runs a worker that sends queued lease renewals to the leader in batches. Never returns.
+pub async fn run_worker(member: &Member) {
     loop {
         let mut waiting = take_waiting(member).await;
         // A stream that has ended must not keep its leases alive.
@@ -93,13 +96,15 @@ async fn renew_all(member: &Member, renewals: Vec<i64>) -> Result<(Option<Header
     ))
 }
 
-/// The leader's response, and a header from before it: a lease that it calls alive was so at the
+/// Sends a lease request to the leader, and returns a header and the response.
+///
+/// The header is captured before sending, so that a lease reported as alive had not expired at the
 /// header's revision.
 pub async fn ask<R: Message>(member: &Member, question: &Question) -> Result<(Option<Header>, R)> {
     let start = Instant::now();
     while start.elapsed() < TIMEOUT {
-        let (sent, header) = (Instant::now(), member.header_of_now());
-        let response = in_time(member.node.ask_leader(question.encode_to_vec())).await?;
+        let (sent, header) = (Instant::now(), member.current_header());
+        let response = with_timeout(member.node.ask_leader(question.encode_to_vec())).await?;
         if sent.elapsed() < FRESH {
             return Ok((header, R::decode(&*response)?));
         }

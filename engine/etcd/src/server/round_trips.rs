@@ -1,9 +1,9 @@
-//! Measures the network between this member and each other one, for the metrics.
+//! Measures the network round-trip time to every other member, for metrics.
 //!
-//! A TCP connect takes one round trip, and the peer's kernel answers it. So the time does not
-//! depend on the load of the peer, and a peer needs no further protocol.
+//! A TCP connect takes one round trip and is answered by the peer's kernel. The measurement
+//! therefore does not depend on the peer's load, and needs no additional protocol.
 
-use super::member::{Member, in_time, member_id};
+use super::member::{Member, member_id, with_timeout};
 use super::members;
 use crate::url::Url;
 use futures_util::future::join_all;
@@ -14,21 +14,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// It leaves time for the kernel's second try, which follows a lost packet after 1 s.
+/// The timeout of a probe connection. It allows for one SYN retransmission, which the kernel sends
+/// after 1 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// As in etcd, the first bucket ends at 0.1 ms, and each further one at twice the time.
+/// The number of histogram buckets. As in etcd, their bounds start at 0.1 ms and double each time.
 const BUCKETS: usize = 16;
 
 #[derive(Default)]
 struct Link {
-    /// Each bucket includes those before it.
+    /// The cumulative bucket counts of the round-trip time histogram.
     buckets: [u64; BUCKETS],
     count: u64,
     sum: Duration,
     failures: u64,
 }
 
-/// By the id of the other member.
+/// The round-trip statistics of each peer, keyed by member ID.
 static LINKS: Mutex<BTreeMap<u64, Link>> = Mutex::new(BTreeMap::new());
 
 fn bounds() -> impl Iterator<Item = Duration> {
@@ -45,7 +46,7 @@ impl Link {
     }
 }
 
-/// Runs as long as the member.
+/// Periodically measures the round-trip time to all peers. Never returns.
 pub async fn measure(member: Arc<Member>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -58,7 +59,8 @@ async fn measure_once(member: &Member) {
     // An added member has no name until it starts.
     others.retain(|one| one.id != member.info.id && !one.name.is_empty());
     let connects = others.iter().map(|one| {
-        // On a thread of its own, the time includes no wait for the clients' tasks.
+        // Use a separate thread, so that the measurement includes no scheduling delay from client
+        // tasks.
         let urls = one.peer_urls.clone();
         tokio::task::spawn_blocking(move || urls.iter().find_map(|url| time_of_connect(url)))
     });
@@ -79,17 +81,18 @@ async fn measure_once(member: &Member) {
     }
 }
 
-/// The members that fetch from this one, if it leads. A hung member still accepts connections.
+/// Returns the IDs of the members that are fetching from this leader, or `None` if this member is
+/// not the leader. This detects hung members, which still accept TCP connections.
 async fn heard_as_leader(member: &Member) -> Option<Vec<u64>> {
     if !member.node.status().leads {
         return None;
     }
-    let peers = in_time(member.node.peers()).await.ok()?;
+    let peers = with_timeout(member.node.peers()).await.ok()?;
     let reachable = peers.iter().filter(|peer| peer.is_reachable);
     Some(reachable.map(|peer| member_id(peer.id)).collect())
 }
 
-/// The time leaves out the lookup of the name, and addresses that refuse.
+/// Measures the duration of a TCP connect to `url`, excluding DNS resolution and failed attempts.
 fn time_of_connect(url: &str) -> Option<Duration> {
     let mut addresses = url.parse::<Url>().ok()?.address().to_socket_addrs().ok()?;
     addresses.find_map(|address| {
@@ -99,7 +102,8 @@ fn time_of_connect(url: &str) -> Option<Duration> {
     })
 }
 
-/// The label `To` is the other member's id, as etcdctl prints it.
+/// Returns the peer round-trip metrics in Prometheus text format. The `To` label is the peer's
+/// member ID in hex, as etcdctl prints it.
 pub fn metrics() -> String {
     const TIME: &str = "etcd_network_peer_round_trip_time_seconds";
     const FAILURES: &str = "etcd_network_peer_sent_failures_total";

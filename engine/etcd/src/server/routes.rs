@@ -1,15 +1,16 @@
-//! Finds the function for a request of HTTP, and runs it until it ends or must end.
+//! Dispatches an HTTP request to its handler, and runs the handler until it completes, times out or
+//! is cancelled.
 
 use super::admission::admit;
 use super::budget::{Account, Pool};
 use super::call::Call;
+use super::call_metrics::CallMetrics;
 use super::member::Member;
 use super::outlet::Outlet;
 use super::pages;
 use super::sink::{Page, Sink};
 use super::source::{Inlet, Source};
 use super::table::{self, ROUTES};
-use super::tally::Tally;
 use crate::api::error::{Error, NOT_FOUND, PERMISSION_DENIED, Result, UNIMPLEMENTED};
 use crate::api::framing::{Format, Framer, timeout_of};
 use crate::state::rights::Caller;
@@ -20,74 +21,77 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Any page can make a browser send a POST. The browser then names that page's origin.
+/// The error message for calls that carry an `Origin` header. They are rejected because any web
+/// page can make a browser send a POST.
 const FROM_WEB_PAGE: &str = "quorate-etcd takes no calls from web pages. Remove the header Origin";
 
-/// The headers that ask for a leader, and that have a token.
+/// The names of the gRPC headers that require a leader and carry the auth token.
 const GRPC_KEYS: [&str; 2] = ["hasleader", "token"];
 const JSON_KEYS: [&str; 2] = ["grpc-metadata-hasleader", "grpc-metadata-token"];
 
-/// gRPC takes this much more than `--max-request-bytes`.
+/// The amount by which a gRPC message may exceed `--max-request-bytes`.
 const OVERHEAD_BYTES: usize = 512 << 10;
 
-/// The calls that a port serves beside the pages.
+/// The APIs that a port serves in addition to the health, version and metrics endpoints.
 #[derive(Clone, Copy, PartialEq)]
-pub struct Offer {
+pub struct Apis {
     pub grpc: bool,
     pub json: bool,
 }
 
-/// What the calls of one connection share.
+/// The state shared by all calls on one client connection.
 pub struct Connection {
     pub member: Arc<Member>,
     pub account: Arc<Account>,
-    pub offer: Offer,
-    /// It has had a request.
+    pub apis: Apis,
+    /// Whether the connection has received at least one request.
     pub is_used: AtomicBool,
     certificate_name: Bytes,
 }
 
 impl Connection {
-    /// `certificate_name` is the user of the calls that have no token.
+    /// Creates the state of a connection. `certificate_name` is the user name for gRPC calls that
+    /// carry no auth token.
     pub fn new(
         member: Arc<Member>,
         account: Arc<Account>,
-        offer: Offer,
+        apis: Apis,
         certificate_name: Option<Arc<str>>,
     ) -> Self {
         let name = certificate_name.as_deref().unwrap_or_default();
         Self {
             member,
             account,
-            offer,
+            apis,
             is_used: AtomicBool::new(false),
             certificate_name: Bytes::copy_from_slice(name.as_bytes()),
         }
     }
 }
 
-/// What a request asks for.
-enum Asked {
-    Call(Call, Result<Order>),
+/// The classification of an HTTP request: an RPC, a plain HTTP endpoint, or an RPC with the wrong
+/// HTTP method.
+enum RequestKind {
+    Call(Call, Result<RpcRequest>),
     Page(Box<Uri>),
     WrongMethod,
 }
 
-struct Order {
-    /// Its place in [`ROUTES`].
+struct RpcRequest {
+    /// The index of the RPC in [`ROUTES`].
     route: usize,
     timeout: Option<Duration>,
     token: Option<HeaderValue>,
 }
 
-fn asked_by(connection: &Connection, request: &Request<Inlet>) -> Asked {
-    let (path, headers, offer) = (request.uri().path(), request.headers(), connection.offer);
+fn classify(connection: &Connection, request: &Request<Inlet>) -> RequestKind {
+    let (path, headers, apis) = (request.uri().path(), request.headers(), connection.apis);
     let is_grpc = request.version() == Version::HTTP_2
         && (headers.get(CONTENT_TYPE))
             .is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
     let in_gateway = || path.strip_prefix("/v3/").or(path.strip_prefix("/v3beta/"));
     let mut caller = Caller::default();
-    let (format, found, [leader_key, token_key]) = if is_grpc && offer.grpc {
+    let (format, found, [leader_key, token_key]) = if is_grpc && apis.grpc {
         let unknown = || {
             Error::new(
                 UNIMPLEMENTED,
@@ -95,18 +99,19 @@ fn asked_by(connection: &Connection, request: &Request<Inlet>) -> Asked {
             )
         };
         let found = table::find(Format::Grpc, path).filter(|_| request.uri().query().is_none());
-        // Only here: a browser or a proxy may show its certificate on behalf of anyone.
+        // Only gRPC trusts the certificate name, because a browser or proxy may present its
+        // certificate on behalf of anyone.
         caller.name = connection.certificate_name.clone();
         (Format::Grpc, found.ok_or_else(unknown), GRPC_KEYS)
-    } else if let Some(name) = in_gateway().filter(|_| offer.json) {
+    } else if let Some(name) = in_gateway().filter(|_| apis.json) {
         let found =
             table::find(Format::Json, name).ok_or_else(|| Error::new(NOT_FOUND, "Not Found"));
         (Format::Json, found, JSON_KEYS)
     } else {
-        return Asked::Page(request.uri().clone().into());
+        return RequestKind::Page(request.uri().clone().into());
     };
     if request.method() != Method::POST {
-        return Asked::WrongMethod;
+        return RequestKind::WrongMethod;
     }
     let call = Call {
         member: Arc::clone(&connection.member),
@@ -123,37 +128,42 @@ fn asked_by(connection: &Connection, request: &Request<Inlet>) -> Asked {
         }
         let timeout = (headers.get("grpc-timeout")).map(|value| timeout_of(value.as_bytes()));
         let token = headers.get(token_key).or(headers.get(AUTHORIZATION));
-        Ok(Order {
+        Ok(RpcRequest {
             route,
             timeout: timeout.transpose()?,
             token: token.cloned(),
         })
     });
-    Asked::Call(call, order)
+    RequestKind::Call(call, order)
 }
 
-/// A call that waits keeps none of its headers.
+/// Returns a future that serves one HTTP request. The headers are parsed and dropped first, so that
+/// a pending call does not keep them in memory.
 pub fn serve(
     connection: &Connection,
     request: Request<Inlet>,
     outlet: Outlet,
 ) -> impl Future<Output = ()> + Send {
     connection.is_used.store(true, Ordering::Relaxed);
-    let (asked, inlet) = (asked_by(connection, &request), request.into_body());
+    let (asked, inlet) = (classify(connection, &request), request.into_body());
     async move {
         let format = match &asked {
-            Asked::Call(call, _) => call.format,
+            RequestKind::Call(call, _) => call.format,
             _ => Format::Json,
         };
         let sink = Sink::new(outlet, Arc::clone(&connection.account), format);
-        match asked {
-            Asked::Call(_, Err(error)) => sink.finish(Some(&error)),
-            Asked::Call(_, Ok(order)) if order.timeout == Some(Duration::ZERO) => {
-                sink.finish(Some(&Error::DEADLINE));
+        let unread = match asked {
+            RequestKind::Call(_, Err(error)) => {
+                sink.finish(Some(&error));
+                inlet
             }
-            Asked::Call(mut call, Ok(order)) => {
-                let (tally, pools) = (
-                    Tally::begin(order.route),
+            RequestKind::Call(_, Ok(order)) if order.timeout == Some(Duration::ZERO) => {
+                sink.finish(Some(&Error::DEADLINE));
+                inlet
+            }
+            RequestKind::Call(mut call, Ok(order)) => {
+                let (call_metrics, pools) = (
+                    CallMetrics::begin(order.route),
                     ROUTES[order.route].function.pools,
                 );
                 let bytes_max = call.member.limits.request_bytes + OVERHEAD_BYTES;
@@ -166,31 +176,40 @@ pub fn serve(
                     () = sink.left() => return,
                     () = expiry(order.timeout) => Err(Error::DEADLINE),
                 };
-                tally.end(&result);
+                call_metrics.end(&result);
                 sink.finish(result.err().as_ref());
+                source.into_inlet()
             }
-            Asked::Page(uri) => {
+            RequestKind::Page(uri) => {
                 // Nothing would read a body that arrives meanwhile.
-                drop(inlet);
+                inlet.discard(&connection.account).await;
                 match connection.account.try_take(Pool::Calls, 1) {
                     Ok(place) => sink.hold(place),
                     Err(error) => return sink.finish(Some(&error)),
                 }
-                sink.show(Box::pin(pages::serve(&connection.member, &uri)).await);
+                return sink.show(Box::pin(pages::serve(&connection.member, &uri)).await);
             }
-            Asked::WrongMethod => sink.show(Page {
-                status: 405,
-                content_type: "text/plain",
-                text: "use POST\n".to_owned(),
-            }),
+            RequestKind::WrongMethod => {
+                sink.show(Page {
+                    status: 405,
+                    content_type: "text/plain",
+                    text: "use POST\n".to_owned(),
+                });
+                inlet
+            }
+        };
+        drop(sink);
+        // gRPC clients accept a reset that follows the response.
+        if format == Format::Json {
+            unread.discard(&connection.account).await;
         }
     }
 }
 
-async fn run(call: &mut Call, order: &Order, source: &Source, sink: &Sink) -> Result<()> {
+async fn run(call: &mut Call, order: &RpcRequest, source: &Source, sink: &Sink) -> Result<()> {
     let route = &ROUTES[order.route];
     sink.hold(call.account.try_take(route.function.pools[0], 1)?);
-    // An election is no reason: clients give a watch up after this error.
+    // A brief election must not trigger this error, because clients abandon their watches after it.
     Error::NO_LEADER.unless(!call.needs_leader || !call.member.condition().is_cut_off)?;
     call.member.ready().await?;
     admit(call, route.right, order.token.as_ref()).await?;

@@ -1,4 +1,4 @@
-//! The replies of one call, in gRPC or JSON. They are encoded only as fast as the client reads.
+//! Sends the responses of one call in gRPC or JSON, encoding them only as fast as the client reads.
 
 use super::budget::{Account, Charge, FREE_BYTES, STALL};
 use super::call::Answer;
@@ -6,7 +6,7 @@ use super::outlet::{Chunk, Head, Message, Outlet};
 use crate::api::error::{Error, Result};
 use crate::api::framing::Format;
 use crate::api::reply::Reply;
-use crate::hits::Limit;
+use crate::limit_hits::Limit;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
 use parking_lot::Mutex;
@@ -19,14 +19,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// The most bytes of a stream that wait in `h2`.
+/// The maximum number of bytes that `h2` buffers for sending on one stream.
 pub const CHUNK_BYTES: usize = 64 << 10;
-/// The memory of a chunk beside its bytes.
+/// The fixed memory overhead charged for each response chunk.
 const CHUNK_OVERHEAD: usize = 256;
-/// A call that has read nothing for so long gives way, if another one waits for its memory.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a client may stop reading before its call is cancelled to free memory that another call
+/// is waiting for.
+const SLOW_READER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A page, or the refusal of a call in JSON.
+/// A complete plain HTTP response, such as the metrics or a JSON error.
 pub struct Page {
     pub status: u16,
     pub content_type: &'static str,
@@ -59,28 +60,29 @@ fn in_json(error: &Error) -> serde_json::Value {
     json!({ "code": error.code, "message": error.text })
 }
 
-/// The function of the call and [`Self::left`] share it, in one task.
+/// The sending half of a call. It is shared within one task by the RPC handler and [`Self::left`],
+/// which detects disconnects.
 pub struct Sink {
     outlet: Mutex<Outlet>,
     account: Arc<Account>,
     format: Format,
-    /// The call counts until its response has left.
+    /// The call's slot in the concurrency limit, held until the response has been sent.
     place: Mutex<Charge>,
-    /// The stream may wait for its client without end.
-    is_patient: AtomicBool,
-    /// A message has begun, and its rest is not sent.
+    /// Whether the stream may wait indefinitely for its client to read.
+    waits_forever: AtomicBool,
+    /// Whether a message has been only partially sent.
     is_inside_message: AtomicBool,
 }
 
 impl Sink {
     pub fn new(outlet: Outlet, account: Arc<Account>, format: Format) -> Self {
-        let (place, is_patient, is_inside_message) = Default::default();
+        let (place, waits_forever, is_inside_message) = Default::default();
         Self {
             outlet: Mutex::new(outlet),
             account,
             format,
             place,
-            is_patient,
+            waits_forever,
             is_inside_message,
         }
     }
@@ -96,10 +98,12 @@ impl Sink {
         }
     }
 
-    /// Begins a stream of replies. One that is not patient waits for its client only for a while,
-    /// because it keeps compacted versions in memory.
-    pub fn open(&self, is_patient: bool) {
-        self.is_patient.store(is_patient, Ordering::Relaxed);
+    /// Starts a streaming response.
+    ///
+    /// Unless `waits_forever` is true, the stream times out when its client stops reading.
+    /// This is for streams that would keep compacted versions in memory.
+    pub fn open(&self, waits_forever: bool) {
+        self.waits_forever.store(waits_forever, Ordering::Relaxed);
         self.outlet.lock().begin(self.head(None));
     }
 
@@ -107,12 +111,13 @@ impl Sink {
         self.send_listed(reply, &Charge::default()).await
     }
 
-    /// Sends a reply whose lists have this charge.
+    /// Sends one message of a stream. `lists` is the memory reservation for the message's result
+    /// lists.
     pub async fn send_listed(&self, reply: Reply, lists: &Charge) -> Result<()> {
         self.write(reply.framed(true)?, lists).await
     }
 
-    /// Sends the only reply.
+    /// Sends the response to a unary call.
     pub async fn respond(&self, Answer(reply, lists): Answer) -> Result<()> {
         let reply = reply.framed(false)?;
         if reply.bytes() > FREE_BYTES {
@@ -125,7 +130,7 @@ impl Sink {
         Ok(())
     }
 
-    /// It is the whole response.
+    /// Sends `page` as the complete HTTP response.
     pub fn show(&self, page: Page) {
         let mut outlet = self.outlet.lock();
         outlet.begin(head(page.status, page.content_type, Some(page.text.len())));
@@ -149,7 +154,8 @@ impl Sink {
                 content_type: "application/json",
                 text: in_json(error).to_string(),
             }),
-            // JSON has no place for an error there. HTTP/2 resets a stream that is dropped.
+            // An error cannot be reported in the middle of a JSON message, so close an HTTP/1
+            // connection. HTTP/2 resets the stream on drop.
             (Format::Json, Some(_)) if self.is_inside_message.load(Ordering::Relaxed) => {
                 if self.outlet.lock().messages().is_some() {
                     self.account.evicted.notify_one();
@@ -164,7 +170,7 @@ impl Sink {
         }
     }
 
-    /// Waits until the client has left.
+    /// Waits until the client disconnects or cancels the call.
     pub async fn left(&self) {
         let messages = self.outlet.lock().messages();
         match messages {
@@ -177,14 +183,14 @@ impl Sink {
         let messages = self.outlet.lock().messages();
         if let Some(messages) = messages {
             let (progress, mut parts) = watch::channel(());
-            // A single part leaves whole, even if the call ends meanwhile.
+            // A small message is sent in full, even if the call ends meanwhile.
             (self.is_inside_message).store(reply.bytes() > FREE_BYTES, Ordering::Relaxed);
             let _ = messages.send(Message::new(reply, Some(progress)));
             while self.wait(Box::pin(parts.changed()), lists).await?.is_ok() {}
         } else {
             while !reply.is_sent() {
                 let wanted = reply.bytes().min(CHUNK_BYTES);
-                let room = poll_fn(|cx| self.outlet.lock().poll_room(wanted, cx));
+                let room = poll_fn(|cx| self.outlet.lock().poll_capacity(wanted, cx));
                 let room = self.wait(room, lists).await?.ok_or(Error::STOPPED)?;
                 let charge = (self.account.take_chunk(room + CHUNK_OVERHEAD)).await?;
                 self.is_inside_message.store(true, Ordering::Relaxed);
@@ -195,19 +201,20 @@ impl Sink {
         Ok(())
     }
 
-    /// Waits for the client to read on.
+    /// Waits for the client to read more of the response. Fails if a stalled client times out or
+    /// holds memory that other calls need.
     async fn wait<T>(&self, progress: impl Future<Output = T>, lists: &Charge) -> Result<T> {
-        let is_patient = self.is_patient.load(Ordering::Relaxed);
-        if is_patient && lists.amount() == 0 {
+        let waits_forever = self.waits_forever.load(Ordering::Relaxed);
+        if waits_forever && lists.amount() == 0 {
             return Ok(progress.await);
         }
         let (mut progress, mut waited) = (pin!(progress), Duration::ZERO);
         loop {
-            if let Ok(result) = timeout(PATIENCE, &mut progress).await {
+            if let Ok(result) = timeout(SLOW_READER_TIMEOUT, &mut progress).await {
                 return Ok(result);
             }
-            waited += PATIENCE;
-            if lists.is_wanted() || !is_patient && waited >= 2 * STALL {
+            waited += SLOW_READER_TIMEOUT;
+            if lists.is_wanted() || !waits_forever && waited >= 2 * STALL {
                 self.account.hit(Limit::SlowCall);
                 return Err(Error::TIMEOUT);
             }

@@ -1,9 +1,10 @@
-//! The requests of one call.
+//! Receives the request messages of one call, and charges buffered bytes to the connection's
+//! budget.
 
 use super::budget::{Account, Charge, FREE_BYTES, Pool, STALL};
 use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::framing::Framer;
-use crate::hits::Limit;
+use crate::limit_hits::Limit;
 use bytes::Bytes;
 use h2::RecvStream;
 use hyper::body::{Body, Incoming};
@@ -12,12 +13,41 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tokio::time::{Sleep, sleep};
+use std::time::Duration;
+use tokio::time::{Sleep, sleep, timeout};
 
-/// The body of a request.
+/// How long [`Inlet::discard`] waits for the end of a request.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The body of an HTTP/1 or HTTP/2 request.
 pub enum Inlet {
     Http1(Incoming),
     Http2(RecvStream),
+}
+
+impl Inlet {
+    /// Reads and discards the rest of an HTTP/2 request body.
+    ///
+    /// Dropping a stream before the end of its request resets it. Some clients, such as curl 7.88,
+    /// then report a transport error in place of the response. The wait counts as a call, and is
+    /// skipped if the connection has too many.
+    pub async fn discard(self, account: &Arc<Account>) {
+        if let Self::Http2(mut body) = self
+            && !body.is_end_stream()
+            && let Ok(_place) = account.try_take(Pool::Calls, 1)
+        {
+            let read_to_end = async {
+                loop {
+                    let window = body.flow_control();
+                    let _ = window.release_capacity(window.used_capacity());
+                    if !matches!(body.data().await, Some(Ok(_))) {
+                        break;
+                    }
+                }
+            };
+            let _ = Box::pin(timeout(DISCARD_TIMEOUT, read_to_end)).await;
+        }
+    }
 }
 
 struct Reading {
@@ -27,13 +57,15 @@ struct Reading {
     account: Arc<Account>,
     pool: Pool,
     charge: Charge,
-    /// The bytes of the last message. They count until the next one is asked for.
+    /// The size of the most recently returned message, which stays charged to the budget until the
+    /// next one is requested.
     in_use: usize,
-    /// A message that has begun must be whole by then.
+    /// The deadline for receiving the rest of the current message.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-/// The function of the call and [`Self::buffer`] share it, in one task.
+/// The receiving half of a call. It is shared within one task by the RPC handler and
+/// [`Self::buffer`].
 pub struct Source(Mutex<Reading>);
 
 impl Reading {
@@ -71,7 +103,8 @@ impl Reading {
         self.count().map(|()| message)
     }
 
-    /// The window of a stream of HTTP/2 bounds what this takes.
+    /// Buffers all available HTTP/2 data, which the stream's flow control window bounds. Becomes
+    /// ready only on error.
     fn poll_buffer(&mut self, cx: &mut Context<'_>) -> Poll<Error> {
         while !self.has_ended && matches!(self.inlet, Inlet::Http2(_)) {
             if let Err(error) = ready!(self.poll_receive(cx)) {
@@ -82,7 +115,7 @@ impl Reading {
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>, is_due: bool) -> Poll<Result<Option<Bytes>>> {
-        // Then the messages behind the next one are at hand too.
+        // Buffer everything first, so that later messages are available for batching.
         if let Poll::Ready(error) = self.poll_buffer(cx) {
             return Poll::Ready(Err(error));
         }
@@ -111,7 +144,7 @@ impl Reading {
 }
 
 impl Source {
-    /// The unread bytes count against `pool`.
+    /// Creates a source whose buffered request bytes are charged to `pool`.
     pub fn new(inlet: Inlet, framer: Framer, account: Arc<Account>, pool: Pool) -> Self {
         Self(Mutex::new(Reading {
             inlet,
@@ -125,25 +158,32 @@ impl Source {
         }))
     }
 
-    /// The only message. An empty body is an empty one.
+    /// Releases the buffered bytes, and returns the unread part of the request body.
+    pub fn into_inlet(self) -> Inlet {
+        self.0.into_inner().inlet
+    }
+
+    /// Reads the only request message of a call. An empty body yields an empty message.
     pub async fn single(&self) -> Result<Bytes> {
         let message = poll_fn(|cx| self.0.lock().poll_next(cx, true)).await?;
         Ok(message.unwrap_or_default())
     }
 
-    /// Dropping this future loses no byte.
+    /// Reads the next request message, or returns `None` at the end of the stream. This method is
+    /// cancel safe.
     pub async fn next(&self) -> Result<Option<Bytes>> {
         poll_fn(|cx| self.0.lock().poll_next(cx, false)).await
     }
 
-    /// The next message, if it has arrived.
-    pub fn next_at_hand(&self) -> Result<Option<Bytes>> {
+    /// Returns the next request message if it is already buffered.
+    pub fn next_buffered(&self) -> Result<Option<Bytes>> {
         self.0.lock().pop()
     }
 
-    /// Takes all that arrives while the function does something else, and ends only with an error.
-    /// So the bytes in `h2` stay few, and the window of the connection can be wide: a stream that
-    /// is not read uses up only its own.
+    /// Buffers incoming data while the handler is busy, and returns only on error.
+    ///
+    /// This keeps little data inside `h2`, so the connection's flow control window can be large,
+    /// and an unread stream exhausts only its own window.
     pub async fn buffer(&self) -> Error {
         poll_fn(|cx| self.0.lock().poll_buffer(cx)).await
     }

@@ -1,6 +1,7 @@
-//! All calls. Each names its right, so one that is not here is refused.
+//! The routing table of all RPCs. Every entry must state its required permission, and unlisted RPCs
+//! are rejected.
 
-use super::admission::Right;
+use super::admission::Requirement;
 use super::budget::Pool;
 use super::call::Call;
 use super::sink::Sink;
@@ -16,18 +17,19 @@ use std::sync::LazyLock;
 type Served<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 
 pub struct Route {
-    /// Its path in gRPC, such as `/etcdserverpb.KV/Put`.
+    /// The gRPC path of the RPC, such as `/etcdserverpb.KV/Put`.
     pub method: &'static str,
-    /// Its paths in JSON, without the version.
+    /// The JSON gateway paths of the RPC, without the `/v3/` prefix.
     paths: &'static [&'static str],
-    pub right: Right,
+    pub right: Requirement,
     pub function: Function,
 }
 
 pub struct Function {
-    /// As the label `grpc_type` names it.
+    /// The RPC's type as reported in the `grpc_type` metric label, such as `unary`.
     pub kind: &'static str,
-    /// The pool of the call itself, and that of its requests' bytes.
+    /// The two resource pools that the RPC is charged to: one for the call itself and one for its
+    /// request bytes.
     pub pools: [Pool; 2],
     pub serve: for<'a> fn(&'a Call, &'a Source, &'a Sink) -> Served<'a>,
 }
@@ -57,16 +59,16 @@ macro_rules! unary {
     };
 }
 
-/// One request and many responses. See [`Sink::open`].
-macro_rules! download {
-    ($serve:path, $pool:ident, is_patient: $is_patient:literal) => {
+/// Defines the handler of a server-streaming RPC. See [`Sink::open`] for `waits_forever`.
+macro_rules! server_stream {
+    ($serve:path, $pool:ident, waits_forever: $waits_forever:literal) => {
         Function {
             kind: "server_stream",
             pools: [Pool::$pool, Pool::Backlog],
             serve: |call, source, sink| {
                 Box::pin(async move {
                     let request = call.format.decode(source.single().await?)?;
-                    sink.open($is_patient);
+                    sink.open($waits_forever);
                     $serve(call, request, sink).await
                 })
             },
@@ -74,7 +76,7 @@ macro_rules! download {
     };
 }
 
-macro_rules! dialogue {
+macro_rules! bidi_stream {
     ($serve:path, $pool:ident) => {
         Function {
             kind: "bidi_stream",
@@ -92,7 +94,7 @@ macro_rules! routes {
         pub static ROUTES: &[Route] = &[$($(Route {
             method: concat!("/", $service, "/", $method),
             paths: &$paths,
-            right: Right::$right,
+            right: Requirement::$right,
             function: $function,
         },)*)*];
     };
@@ -105,15 +107,15 @@ routes! {
         "DeleteRange" ["kv/deleterange"] Keys unary!(kv::delete);
         "Txn" ["kv/txn"] KeysIfAny unary!(kv::txn, Calls, check_shape);
         "Compact" ["kv/compaction"] Root unary!(kv::compact);
-        "RangeStream" [] Keys download!(kv::range_stream, Streams, is_patient: false);
+        "RangeStream" [] Keys server_stream!(kv::range_stream, Streams, waits_forever: false);
     }
     "etcdserverpb.Watch" {
-        "Watch" ["watch"] Watches dialogue!(watch::serve, Streams);
+        "Watch" ["watch"] Watches bidi_stream!(watch::serve, Streams);
     }
     "etcdserverpb.Lease" {
         "LeaseGrant" ["lease/grant"] Login unary!(leases::grant);
         "LeaseRevoke" ["lease/revoke", "kv/lease/revoke"] Keys unary!(leases::revoke);
-        "LeaseKeepAlive" ["lease/keepalive"] Login dialogue!(leases::keep_alive, Renewals);
+        "LeaseKeepAlive" ["lease/keepalive"] Login bidi_stream!(leases::keep_alive, Renewals);
         "LeaseTimeToLive" ["lease/timetolive", "kv/lease/timetolive"] Login
             unary!(leases::time_to_live);
         "LeaseLeases" ["lease/leases", "kv/lease/leases"] Login unary!(leases::list);
@@ -133,7 +135,7 @@ routes! {
         "HashKV" ["maintenance/hashkv"] Root unary!(maintenance::hash);
         "MoveLeader" ["maintenance/transfer-leadership"] Root unary!(maintenance::move_leader);
         "Snapshot" ["maintenance/snapshot"] Root
-            download!(backups::snapshot, Backups, is_patient: false);
+            server_stream!(backups::snapshot, Backups, waits_forever: false);
     }
     "quorate.Quorate" {
         "Upgrade" [] Root unary!(maintenance::upgrade);
@@ -166,16 +168,18 @@ routes! {
         "Proclaim" ["election/proclaim"] Keys unary!(locks::proclaim);
         "Resign" ["election/resign"] Keys unary!(locks::resign);
         "Leader" ["election/leader"] Keys unary!(locks::leader);
-        "Observe" ["election/observe"] Keys download!(locks::observe, Streams, is_patient: true);
+        "Observe" ["election/observe"] Keys
+            server_stream!(locks::observe, Streams, waits_forever: true);
     }
     "grpc.health.v1.Health" {
         "Check" [] Nothing unary!(health::check);
         "List" [] Nothing unary!(health::list);
-        "Watch" [] Nothing download!(health::watch, Renewals, is_patient: true);
+        "Watch" [] Nothing server_stream!(health::watch, Renewals, waits_forever: true);
     }
 }
 
-/// The place of a call in [`ROUTES`]. In JSON, `path` lacks its version.
+/// Returns the index in [`ROUTES`] of the RPC at `path`. JSON paths are given without their version
+/// prefix.
 pub fn find(format: Format, path: &str) -> Option<usize> {
     static PLACES: LazyLock<[HashMap<&str, usize>; 2]> = LazyLock::new(|| {
         let places = || ROUTES.iter().zip(0..);

@@ -1,5 +1,9 @@
-//! The leader carries out the wishes of the member calls, one at a time. So no member gets a vote
-//! while it is being removed.
+//! Reconciles the Raft voter set with the pending membership changes.
+//!
+//! The membership RPCs only record a desired role (a *wish*) in the replicated roster. The leader
+//! polls the roster, adds or removes the voter through the engine, and then marks the change as
+//! done. Since wishes are replicated, a new leader resumes unfinished changes. They are processed
+//! one at a time, so that no member becomes a voter while it is being removed.
 
 use super::member::{Member, member_id, node_id_of};
 use crate::api::messages::MemberInfo;
@@ -10,16 +14,17 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 const TICK: Duration = Duration::from_millis(50);
-/// A step that takes longer is tried again, after those for the other members.
+/// The timeout for one step of a membership change. The step is retried after those for the other
+/// members.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
-/// A removal that has not succeeded by then is given up, before its call times out. Otherwise it
-/// would take a voter away long after the operator has seen an error.
-const REMOVAL_PATIENCE: Duration = Duration::from_secs(4);
+/// How long the leader tries to remove a voter before giving up. This is shorter than the RPC's
+/// timeout, so that a voter is not removed long after the operator saw an error.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(4);
 
 type Step = Result<(), Box<dyn Error + Send + Sync>>;
 
-/// It runs as long as the member.
-pub async fn follow_wishes(member: &Member) {
+/// Carries out pending membership changes whenever this member is the leader. Never returns.
+pub async fn reconcile(member: &Member) {
     let mut leaving_since = BTreeMap::new();
     loop {
         sleep(TICK).await;
@@ -46,7 +51,7 @@ pub async fn follow_wishes(member: &Member) {
                     .entry(id)
                     .or_insert_with(Instant::now)
                     .elapsed()
-                    > REMOVAL_PATIENCE;
+                    > REMOVAL_TIMEOUT;
             let step = take_step(member, (&roster, &announced), (id, wish), is_overdue);
             if let Ok(Err(error)) = timeout(STEP_TIMEOUT, step).await {
                 tracing::debug!(%error, "a change of member {id:x} must wait");
@@ -63,13 +68,13 @@ async fn take_step(
     is_overdue: bool,
 ) -> Step {
     let (node_id, voters) = (node_id_of(id).unwrap_or(-1), member.node.status().voters);
-    let own_word = announced.iter().find(|one| one.id == id);
+    let announcement = announced.iter().find(|one| one.id == id);
     let is_listed = voters.contains(&node_id);
     let has_joiner = || {
         let mut others = announced.iter().filter(|one| one.id != id);
         others.any(|one| roster.wish_of(one.id) == wish::VOTE)
     };
-    match (wish, own_word) {
+    match (wish, announcement) {
         (wish::LEAVE, _) if !is_listed => {
             let removal = RosterChange {
                 remove: id,
@@ -89,14 +94,15 @@ async fn take_step(
     }
 }
 
-/// The engine refuses a node that has not caught up.
+/// Makes node `id` a voter if it is a reachable non-voter. The engine rejects a node that has not
+/// caught up.
 async fn add_voter(member: &Member, id: i32, voters: Vec<i32>) -> Step {
     let mut peers = member.node.peers().await?.into_iter();
     if !peers.any(|peer| peer.id == id && !peer.is_voter && peer.is_reachable) {
         return Ok(());
     }
     match voters.contains(&id) {
-        // It has lost its disk, and its new directory replaces the old one.
+        // The node has lost its disk, and its new directory replaces the old one.
         true => member.node.change_voters(&voters).await?,
         false => member.node.client().await?.add_voter(id).await?,
     }
@@ -105,8 +111,10 @@ async fn add_voter(member: &Member, id: i32, voters: Vec<i32>) -> Step {
 }
 
 async fn remove_voter(member: &Member, id: i32, mut voters: Vec<i32>) -> Step {
+    assert!(voters.contains(&id), "only a voter is removed");
+    assert!(voters.len() > 1, "the last voter stays");
     if member.node.client().await?.remove_voter(id).await.is_err() {
-        // Until all first voters have run, only this call can leave one of them out.
+        // Until all initial voters have started, only `change_voters` can remove one of them.
         voters.retain(|other| *other != id);
         member.node.change_voters(&voters).await?;
     }
@@ -115,6 +123,7 @@ async fn remove_voter(member: &Member, id: i32, mut voters: Vec<i32>) -> Step {
 }
 
 async fn settle(member: &Member, id: u64, wish: i32) -> Step {
+    assert_ne!(wish, 0, "only a pending change is settled");
     let change = RosterChange {
         settle: Some(Seat {
             id,

@@ -1,6 +1,7 @@
-//! The service Watch. `state/watches.rs` decides what is due.
+//! etcd's Watch service. This module sends the events that `state/watches.rs` selects for each
+//! stream.
 
-use super::admission::{Right, check_token_again};
+use super::admission::{Requirement, check_token_again};
 use super::budget::{Charge, Pool};
 use super::call::Call;
 use super::sink::Sink;
@@ -23,15 +24,16 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
-/// A response takes no further revision after this many bytes.
+/// The target size of a watch response. Larger responses are split at the next revision boundary.
 const RESPONSE_BYTES: i64 = 256 << 10;
 
-/// A stream in the member's list, until this is dropped.
+/// The registration of a watch stream with this member. Dropping it cancels the stream's watches.
 pub struct Watcher {
     machine: Machine,
     number: u64,
     pub wake: Arc<Notify>,
-    /// The users and roles under which all its watches have their rights.
+    /// The auth state (enabled flag and revision) against which the stream's watch permissions were
+    /// last checked.
     checked: Mutex<(bool, u64)>,
 }
 
@@ -56,14 +58,15 @@ impl Watcher {
         }
     }
 
-    /// Also returns the revision of that moment.
+    /// Adds a watch to the stream. Returns the watch ID or the reason for rejecting it, along with
+    /// the store's current revision.
     pub fn create(
         &self,
         call: &Call,
         request: WatchCreate,
     ) -> Result<(std::result::Result<i64, &'static str>, i64)> {
         let state = &mut *self.machine.lock();
-        check_right(call, &state.store.auth, keys_of(&request))?;
+        check_permission(call, &state.store.auth, keys_of(&request))?;
         let keys = &state.store.keys;
         Ok((
             state.watches.create(self.number, request, keys),
@@ -71,14 +74,17 @@ impl Watcher {
         ))
     }
 
-    /// The span is read into `queued` here, so a stalled client keeps no view of the keys.
+    /// Takes the stream's pending events and notifications.
+    ///
+    /// Events for a lagging watch are read from the history before returning, so that a stalled
+    /// client does not pin a snapshot of the keys.
     pub async fn take_due(&self, call: &Call, progress: Progress) -> Result<(Due, Charge)> {
         let mut due = {
             let State { store, watches, .. } = &mut *call.member.loaded().await;
             let stamp = store.auth.stamp();
             if std::mem::replace(&mut *self.checked.lock(), stamp) != stamp {
                 let mut all = watches.intervals(self.number);
-                let refused = all.find_map(|keys| check_right(call, &store.auth, keys).err());
+                let refused = all.find_map(|keys| check_permission(call, &store.auth, keys).err());
                 if refused.is_some() {
                     let due = Due {
                         refused,
@@ -111,12 +117,12 @@ impl Watcher {
     }
 }
 
-/// An empty key stands for the first one.
+/// Returns the key range of a watch request. An empty key means the smallest possible key.
 fn keys_of(request: &WatchCreate) -> Interval<'_> {
     Interval(std::cmp::max(&request.key, &[0]), &request.range_end)
 }
 
-fn check_right(call: &Call, auth: &Auth, keys: Interval<'_>) -> Result<()> {
+fn check_permission(call: &Call, auth: &Auth, keys: Interval<'_>) -> Result<()> {
     match &call.login_error {
         Some(error) if auth.is_enabled => Err(Error::clone(error)),
         _ => auth.rights(&call.caller).check_keys(Access::Read, keys),
@@ -144,11 +150,11 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
                 has_requests = request.is_some();
                 let request: WatchRequest = call.format.decode(request.unwrap_or_default())?;
                 if request.create_request.is_some()
-                    && let Err(cause) = check_token_again(call, Right::Watches).await
+                    && let Err(cause) = check_token_again(call, Requirement::Watches).await
                 {
                     return ask_to_resume(call, &watcher, sink, &cause).await;
                 }
-                obey(call, &watcher, request, sink).await?
+                handle_request(call, &watcher, request, sink).await?
             }
         };
         let (due, lists) = watcher.take_due(call, progress).await?;
@@ -182,14 +188,16 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
     }
 }
 
-/// Ends the stream. Go's client closes a cancelled watch without a word, even if a new login would
-/// give it the right. After this error it logs in, resumes each watch after the revision that it
-/// has heard of last, and reports those that are refused.
+/// Ends a watch stream with a retryable error after an authorization failure.
+///
+/// Cancelling the watch instead would make the Go client close it silently, even if a new login
+/// would help. After this error, the client logs in again, resumes each watch from its last known
+/// revision, and reports those that are denied.
 async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Error) -> Result<()> {
     let reached = {
         let State { store, watches, .. } = &*call.member.loaded().await;
         let may_resume = |(watch, _): &(&Watch, i64)| {
-            check_right(call, &store.auth, watch.interval()) != Err(Error::DENIED)
+            check_permission(call, &store.auth, watch.interval()) != Err(Error::DENIED)
         };
         let all = watches.reached(watcher.number, store.keys.revision);
         let all = all.filter(may_resume);
@@ -202,8 +210,10 @@ async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Erro
     Err(Error::new(UNAVAILABLE, text))
 }
 
-/// Unsent events share their memory with the history. They count against the budget when Compact
-/// has passed them, and this ends if they do not fit.
+/// Completes with an error if unsent watch events are compacted and exceed the memory budget.
+///
+/// Events share memory with the history, so they are charged to the connection only after
+/// compaction.
 async fn too_much_is_compacted(call: &Call, due: &Due) -> Error {
     let events = || due.queued.iter().flat_map(|(_, changes)| changes);
     let mut first = None;
@@ -218,14 +228,15 @@ async fn too_much_is_compacted(call: &Call, due: &Due) -> Error {
     }
 }
 
-async fn obey(
+async fn handle_request(
     call: &Call,
     watcher: &Watcher,
     request: WatchRequest,
     sink: &Sink,
 ) -> Result<Progress> {
     if let Some(create) = request.create_request {
-        let allowed = call.check(|state| check_right(call, &state.store.auth, keys_of(&create)));
+        let allowed =
+            call.check(|state| check_permission(call, &state.store.auth, keys_of(&create)));
         let (id, revision) = match allowed.await.and_then(|()| watcher.create(call, create)) {
             Ok((id, revision)) => (id.map_err(str::to_owned), revision),
             Err(error) => (
@@ -248,7 +259,7 @@ async fn obey(
             .cancel(watcher.number, cancel.watch_id);
         if existed {
             sink.send(call.reply(&WatchResponse {
-                header: call.member.header_of_now(),
+                header: call.member.current_header(),
                 canceled: true,
                 ..response(call, cancel.watch_id, 0)
             }))
@@ -260,7 +271,8 @@ async fn obey(
         .map_or(Progress::None, |_| Progress::Requested))
 }
 
-/// Each header has the revision of its last event, so a client may resume after either.
+/// Sends `changes` as one or more watch responses. Each header carries the revision of its last
+/// event, so a client can resume from either the header or the event.
 async fn send_events(
     call: &Call,
     watch: &Watch,

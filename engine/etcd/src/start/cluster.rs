@@ -1,4 +1,5 @@
-//! The place of this member in its cluster, from the flags of now and of its first start.
+//! Determines this member's identity and peers from the current flags and those stored at its first
+//! start.
 
 use super::directory::FirstFlags;
 use super::flags::Flags;
@@ -11,22 +12,25 @@ pub struct Cluster {
     pub id: i32,
     pub name: String,
     pub listener: Url,
-    /// The URL at which the others call this member.
+    /// The peer URL that other members use to reach this member.
     pub advertised: Url,
-    /// That URL as the flags have it, whatever MemberUpdate has said.
+    /// The advertised peer URL according to the flags, ignoring any MemberUpdate.
     pub flagged: Url,
-    /// The other first voters, or the members that this one joins, by their names.
+    /// The peer URLs of the other initial voters, or of the cluster being joined, keyed by member
+    /// name.
     pub others: BTreeMap<String, Url>,
     pub first: FirstFlags,
     pub is_first_start: bool,
 }
 
-/// Nine digits. They are stored, so they are the same in each release.
+/// Derives a nine-digit node ID from a member name. The ID is persisted, so this function must not
+/// change between releases.
 pub fn node_id(name: &str) -> i32 {
     (100_000_000 + siphasher::sip::SipHasher13::new().hash(name.as_bytes()) % 900_000_000) as i32
 }
 
-/// A name with several URLs is called at its first one.
+/// Parses `--initial-cluster` into a peer URL for each member name. If a name has several URLs, the
+/// first is used.
 fn members(text: &str) -> Result<BTreeMap<String, Url>, String> {
     let mut members = BTreeMap::<String, Url>::new();
     for entry in text.split_terminator(',') {
@@ -45,7 +49,8 @@ fn members(text: &str) -> Result<BTreeMap<String, Url>, String> {
     Ok(members)
 }
 
-/// A member has one. Among several it takes the one that its peers call.
+/// Selects the single URL to listen on for peers. If `--listen-peer-urls` has several, picks the
+/// one that matches the advertised URL `called`.
 fn listener(flags: &Flags, called: Option<&Url>) -> Result<Url, String> {
     let Some(all) = flags.list::<Url>("listen-peer-urls")? else {
         return "http://127.0.0.1:2380".parse();
@@ -65,13 +70,13 @@ fn listener(flags: &Flags, called: Option<&Url>) -> Result<Url, String> {
 }
 
 impl FirstFlags {
-    /// The URL that MemberUpdate has put in the place of `url`.
+    /// Returns the peer URL that MemberUpdate has substituted for `url`, if any.
     fn update_of(&self, url: &Url) -> Option<&str> {
         let [from, to] = self.moved.as_ref()?;
         (*from == url.to_string()).then_some(to)
     }
 
-    /// That URL, or else `url`.
+    /// Returns the peer URL that MemberUpdate has substituted for `url`, or else `url` itself.
     fn after_move(&self, url: Url) -> Url {
         let updated = self.update_of(&url).and_then(|to| to.parse().ok());
         updated.unwrap_or(url)
@@ -79,7 +84,7 @@ impl FirstFlags {
 }
 
 impl Cluster {
-    /// The peer port is 0, so the system chooses one at each start.
+    /// Returns whether the peer port is 0, which lets the OS choose a port at each start.
     pub fn takes_free_port(&self) -> bool {
         self.listener.port == 0
     }
@@ -132,7 +137,7 @@ impl Cluster {
             ));
         }
         let is_alone = others.is_empty() && flags.text("initial-cluster").is_empty();
-        // Later flags can move members. Only the log adds or removes a voter.
+        // On later starts, flags can change addresses, but only the log adds or removes voters.
         given.retain(|name, _| *name != first.name && (first.joins || others.contains_key(name)));
         others.extend(given);
         let named = wanted.or(listed);
@@ -150,7 +155,7 @@ impl Cluster {
             first.cluster = format!("{name}={flagged}");
         }
         let mut advertised = first.after_move(flagged.clone());
-        // The member may not have heard yet of the MemberUpdate that turns it to https.
+        // The member may not yet have seen the MemberUpdate that switches it to https.
         advertised.is_tls |= listener.is_tls && !is_first_start;
         let cluster = Self {
             id: first.id.unwrap_or(node_id(&first.name)),
@@ -167,7 +172,7 @@ impl Cluster {
 
     fn check(&self) -> Result<(), String> {
         let (listener, others) = (&self.listener, self.others.values());
-        // The stored URLs of the others may be older than their TLS.
+        // The stored URLs of the other members may predate their switch to TLS.
         let mut all = others
             .clone()
             .filter(|_| self.is_first_start)
@@ -190,19 +195,20 @@ impl Cluster {
         Ok(())
     }
 
-    /// Its peer URL is that of a MemberUpdate, and its flags have not changed since.
+    /// Returns whether the peer URL was set by MemberUpdate and the flags have not changed it
+    /// since.
     pub fn follows_update(&self) -> bool {
         self.first.update_of(&self.flagged).is_some()
     }
 
-    /// Makes this member the only first one.
+    /// Reduces the initial cluster to this member alone.
     pub fn leave_others_out(&mut self) {
         self.others.clear();
         self.first.cluster = format!("{}={}", self.first.name, self.flagged);
         self.first.joins = false;
     }
 
-    /// The members that the engine gets in its configuration, as `ID@HOST:PORT,..`.
+    /// Formats the members for the engine's configuration, as `ID@HOST:PORT,..`.
     pub fn listed(&self) -> String {
         let others = self.others.iter().map(|(name, url)| (node_id(name), url));
         let own = (!self.first.joins).then_some((self.id, &self.advertised));
@@ -213,15 +219,17 @@ impl Cluster {
         Vec::from_iter(all).join(",")
     }
 
-    /// Each address at which another member may listen, from the flags and from the member calls.
+    /// Returns all known peer addresses of the other members, from both the flags and membership
+    /// RPCs.
     pub fn addresses(&self) -> BTreeSet<String> {
         let told = self.first.peers.iter().filter_map(|url| url.parse().ok());
         let all = self.others.values().cloned().chain(told);
         all.map(|url| url.address()).collect()
     }
 
-    /// The others, with the ids that they have if they are first voters.
-    pub fn founders(&self) -> Vec<MemberInfo> {
+    /// Returns the other configured members, with IDs derived from their names. Those IDs are
+    /// correct for initial voters.
+    pub fn initial_members(&self) -> Vec<MemberInfo> {
         let info = |(name, url): (&String, &Url)| MemberInfo {
             id: member_id(node_id(name)),
             name: name.clone(),

@@ -1,15 +1,17 @@
-//! Readies a data directory that etcd's tools have made or wiped, before the engine sees it.
+//! Prepares a data directory that etcd's tools have restored or wiped, before the engine opens it.
 //!
-//! Nothing is deleted, and each step can be repeated after a kill. A directory of
-//! `etcdutl snapshot restore` goes through these states:
+//! Data is moved aside instead of deleted, and every step can be repeated after a crash. A
+//! directory created by `etcdutl snapshot restore` goes through these states:
 //!
-//! 1. It has etcdutl's folder `member`.
-//! 2. It also has the flags of the founders, and then the backup for the engine.
-//! 3. `member` has moved aside. The first start now goes on as after `quorate-etcd restore`.
+//! 1. It contains etcdutl's `member` directory.
+//! 2. It also contains the initial cluster settings, and then a backup in the engine's format.
+//! 3. `member` has been moved aside. The first start continues as after `quorate-etcd restore`.
 
-use super::directory::{self, BACKUP, FIRST_FLAGS, FOUNDERS, FirstFlags, RESTORING, sync_dir};
+use super::directory::{
+    self, BACKUP, FIRST_FLAGS, FirstFlags, INITIAL_MEMBERS, RESTORING, sync_dir,
+};
 use super::member_folder::{self, MEMBER, Owner};
-use super::wal::{self, Founding};
+use super::wal::{self, InitialCluster};
 use crate::state::backup::{self, Backup};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -19,19 +21,21 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const DATABASE: &str = "member/snap/db";
-/// The engine has a log from the moment that this file exists.
+/// The engine's metadata file, whose presence means that the log has been initialized.
 const ENGINE_META: &str = "meta.properties";
 const ENGINE_LOG: &str = "__cluster_metadata-0";
 const SCRATCH: &str = "conversion.unfinished";
 
-/// What the directory says about this member.
+/// The startup information found in a data directory.
 pub struct Found {
-    /// At a first start it has some only if etcdutl has chosen the members.
+    /// The stored cluster settings. On a first start, they exist only if the directory was restored
+    /// by etcdutl.
     pub flags: Option<FirstFlags>,
     pub is_first_start: bool,
 }
 
-/// `wal_dir` is where the flags put etcd's WAL, if not into `member`.
+/// Converts or resets the data directory if etcd's tools have restored or wiped it, and reads its
+/// stored settings. `wal_dir` is the value of `--wal-dir`.
 pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     if ["snap", "wal"].iter().any(|name| dir.join(name).exists()) {
         return Err(refusal(dir, "it has the layout of etcd 2"));
@@ -45,27 +49,28 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     }
     if member_folder::owner(dir)? == Owner::Etcd || is_wiped(dir)? {
         let _locks = lock(dir)?;
-        // Another process may have done the work before the lock.
+        // Check again, because another process may have done the work before the lock was acquired.
         let restored =
             (member_folder::owner(dir)? == Owner::Etcd).then(|| read_restored(dir, wal_dir));
         let restored = restored.transpose()?;
         if is_wiped(dir)? {
             set_own_files_aside(dir)?;
         }
-        if let Some((founders, backup)) = restored {
-            convert(dir, &founders, &backup)?;
+        if let Some((initial_members, backup)) = restored {
+            convert(dir, &initial_members, &backup)?;
         }
     }
     check_folder_fits(dir)?;
     set_unfinished_log_aside(dir)?;
     let (flags, is_first_start) = match directory::first_flags(dir)? {
-        None => (directory::read_flags(&dir.join(FOUNDERS))?, true),
+        None => (directory::read_flags(&dir.join(INITIAL_MEMBERS))?, true),
         stored => (stored, false),
     };
     let is_converted = is_first_start && flags.is_some();
     if is_converted && !dir.join(BACKUP).exists() && !dir.join(ENGINE_META).exists() {
         return Err(format!(
-            "{} has {FOUNDERS}, but {BACKUP} is missing. Restore into an empty directory again",
+            "{} has {INITIAL_MEMBERS}, but {BACKUP} is missing. Restore into an empty \
+             directory again",
             dir.display()
         ));
     }
@@ -75,7 +80,8 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     })
 }
 
-/// A first start makes the log from the backup. After a kill in the middle it begins again.
+/// Moves aside a partial log left by a crash while restoring a backup, so that the restore can
+/// start over.
 fn set_unfinished_log_aside(dir: &Path) -> Result<(), String> {
     let has = |name: &str| dir.join(name).exists();
     let is_unfinished = || has(BACKUP) && has(ENGINE_LOG) && !has(ENGINE_META) && !has(FIRST_FLAGS);
@@ -94,8 +100,10 @@ fn set_unfinished_log_aside(dir: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// With etcd, a copy of `member` is a backup. Ours has no data, so a start must not look as if the
-/// copy had been restored.
+/// Fails if the `member` directory is an old copy or comes from another data directory.
+///
+/// With etcd, a copy of `member` is a backup. Here it holds no data, so starting would falsely
+/// suggest that the copy had been restored.
 fn check_folder_fits(dir: &Path) -> Result<(), String> {
     if member_folder::owner(dir)? != Owner::Quorate {
         return Ok(());
@@ -117,7 +125,7 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
     }
 }
 
-/// We had made the folder `member`, and it is gone or replaced.
+/// Returns whether the `member` directory that quorate-etcd created has been removed or replaced.
 pub fn is_wiped(dir: &Path) -> Result<bool, String> {
     let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
     Ok(had_ours && member_folder::owner(dir)? != Owner::Quorate)
@@ -132,7 +140,8 @@ fn refusal(dir: &Path, cause: &str) -> String {
     )
 }
 
-/// Keeps out another conversion, a running member and a running etcd. It creates no file.
+/// Locks the data directory against a concurrent conversion, a running member and a running etcd,
+/// without creating any file.
 fn lock(dir: &Path) -> Result<Vec<File>, String> {
     let mut locks = Vec::new();
     for path in [dir.to_owned(), dir.join(".lock"), dir.join(DATABASE)] {
@@ -140,7 +149,7 @@ fn lock(dir: &Path) -> Result<Vec<File>, String> {
             continue;
         }
         let cannot = |error: io::Error| format!("cannot lock {}: {error}", path.display());
-        // NFS locks only what is open for writing.
+        // On NFS, an exclusive lock requires the file to be open for writing.
         let file = File::options().read(true).write(true).open(&path);
         let file = file.or_else(|_| File::open(&path)).map_err(cannot)?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
@@ -158,19 +167,20 @@ fn lock(dir: &Path) -> Result<Vec<File>, String> {
     Ok(locks)
 }
 
-/// Reads a folder `member` of etcdutl, and changes nothing.
+/// Reads the cluster settings and the store from a `member` directory restored by etcdutl, without
+/// modifying it.
 fn read_restored(dir: &Path, wal_dir: Option<&Path>) -> Result<(FirstFlags, Backup), String> {
     let inner = dir.join("member/wal");
     let wal_dir = wal_dir.filter(|_| !inner.exists()).unwrap_or(&inner);
-    let founding = wal::read(wal_dir).map_err(|cause| refusal(dir, &cause))?;
+    let cluster = wal::read(wal_dir).map_err(|cause| refusal(dir, &cause))?;
     let path = dir.join(DATABASE);
     let unreadable = |error| format!("cannot restore {}: {error}", path.display());
     let open = || File::open(&path);
     let index = (open().and_then(backup::read_consistent_index)).map_err(unreadable)?;
-    if index != Some(founding.members.len() as u64) {
+    if index != Some(cluster.members.len() as u64) {
         return Err(refusal(dir, "its database does not belong to its WAL"));
     }
-    let is_begun = dir.join(FOUNDERS).exists();
+    let is_begun = dir.join(INITIAL_MEMBERS).exists();
     let own = [FIRST_FLAGS, ENGINE_META, BACKUP].into_iter();
     let mut own = own.filter(|name| dir.join(name).exists() && !(*name == BACKUP && is_begun));
     if let Some(name) = own.next()
@@ -183,14 +193,14 @@ fn read_restored(dir: &Path, wal_dir: Option<&Path>) -> Result<(FirstFlags, Back
         ));
     }
     let mut backup = (open().and_then(|file| backup::read(file, false))).map_err(unreadable)?;
-    // Releases of etcdutl differ in the term that they store, and all founders need equal bytes.
-    (backup.store.cluster.id, backup.store.cluster.earlier_terms) = (founding.cluster_id, 0);
-    Ok((founders(&founding), backup))
+    // Releases of etcdutl store different terms, but all initial voters need identical bytes.
+    (backup.store.cluster.id, backup.store.cluster.earlier_terms) = (cluster.cluster_id, 0);
+    Ok((initial_members(&cluster), backup))
 }
 
-fn founders(founding: &Founding) -> FirstFlags {
-    let own = (founding.members.iter()).find(|one| one.id == founding.own_id);
-    let listed = (founding.members.iter()).map(|one| format!("{}={}", one.name, one.peer_urls[0]));
+fn initial_members(cluster: &InitialCluster) -> FirstFlags {
+    let own = (cluster.members.iter()).find(|one| one.id == cluster.own_id);
+    let listed = (cluster.members.iter()).map(|one| format!("{}={}", one.name, one.peer_urls[0]));
     FirstFlags {
         name: own.expect("the WAL has its member").name.clone(),
         cluster: listed.collect::<Vec<_>>().join(","),
@@ -198,12 +208,12 @@ fn founders(founding: &Founding) -> FirstFlags {
     }
 }
 
-fn convert(dir: &Path, founders: &FirstFlags, backup: &Backup) -> Result<(), String> {
-    directory::write_whole(&dir.join(FOUNDERS), |file| {
-        Ok(serde_json::to_writer(file, founders)?)
+fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<(), String> {
+    directory::write_whole(&dir.join(INITIAL_MEMBERS), |file| {
+        Ok(serde_json::to_writer(file, initial_members)?)
     })?;
     let steps = || {
-        // A kill leaves a large unfinished file, which the next start removes with this folder.
+        // A crash leaves a large partial file, which the next start removes with this directory.
         let scratch = dir.join(SCRATCH);
         if scratch.exists() {
             fs::remove_dir_all(&scratch)?;
@@ -218,7 +228,7 @@ fn convert(dir: &Path, founders: &FirstFlags, backup: &Backup) -> Result<(), Str
     tracing::info!(
         keys = backup.store.keys.live(),
         revision = backup.store.keys.revision,
-        members = founders.cluster,
+        members = initial_members.cluster,
         "converted the directory of etcdutl. Remove the original in {} once the cluster serves",
         aside.display()
     );
@@ -231,18 +241,19 @@ fn is_own(name: &str) -> bool {
         ENGINE_LOG,
         "commands.properties",
         "flush-method",
-        FOUNDERS,
+        INITIAL_MEMBERS,
     ];
     whole.contains(&name) || name.starts_with("state-") || name.starts_with("quorate-")
 }
 
-/// Other files stay, because the directory may be the root of a volume.
+/// Moves quorate-etcd's data files into a `wiped-N` subdirectory. Unrelated files stay, because the
+/// data directory may be the root of a volume.
 fn set_own_files_aside(dir: &Path) -> Result<(), String> {
     let steps = || {
         let names = dir.read_dir()?.map(|entry| Ok(entry?.file_name()));
         let mut names = names.collect::<io::Result<Vec<_>>>()?;
         names.retain(|name| name.to_str().is_some_and(is_own));
-        // Until it has moved, the next start continues the work.
+        // Move this file last: as long as it exists, the next start resumes the cleanup.
         names.push(FIRST_FLAGS.into());
         move_aside(dir, "wiped", &names)
     };
@@ -255,7 +266,8 @@ fn set_own_files_aside(dir: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Moves the files into the first numbered folder that has none of their names, and returns it.
+/// Moves the named files into the first `LABEL-N` subdirectory where no name collides, and returns
+/// its path.
 fn move_aside(dir: &Path, label: &str, names: &[OsString]) -> io::Result<PathBuf> {
     let mut folders = (1..).map(|number| dir.join(format!("{label}-{number}")));
     let aside = folders.find(|folder| names.iter().all(|name| !folder.join(name).exists()));

@@ -1,4 +1,4 @@
-//! The files of this program in a data directory, beside those of the engine.
+//! The files that quorate-etcd keeps in a data directory in addition to the engine's.
 
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File};
@@ -6,61 +6,68 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, absolute};
 
-/// The first start begins the log with it, and removes it.
+/// The name of the backup file that the first start restores into the log and then deletes.
 pub const BACKUP: &str = "restore.backup";
-/// The members that `etcdutl snapshot restore` has named. The first start removes it too.
-pub const FOUNDERS: &str = "restore.json";
-/// A folder that exists while `restore` runs.
+/// The name of the file that lists the initial members given to `etcdutl snapshot restore`. The
+/// first start deletes it.
+pub const INITIAL_MEMBERS: &str = "restore.json";
+/// The name of a marker directory that exists while the `restore` command runs.
 pub const RESTORING: &str = "restore.unfinished";
 pub const FIRST_FLAGS: &str = "first-flags.json";
 
-/// It ties the folder `member` to the data beside it.
+/// An identifier that ties the placeholder `member` directory to its data directory.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Mark {
     pub random: i64,
-    /// It rises with each start, so an older copy of the folder shows.
+    /// A counter incremented on every start, used to detect an outdated copy of the `member`
+    /// directory.
     pub starts: u64,
 }
 
 impl Mark {
-    /// The folder gets a new mark before the stored flags do.
+    /// Returns whether this identifier belongs to the same data directory as `noted`, and has an
+    /// equal or higher start count.
+    ///
+    /// `self` comes from the `member` subdirectory, and `noted` is the copy in `first-flags.json`.
+    /// The subdirectory is updated first, so its count can be ahead after a crash.
     pub fn follows(self, noted: Self) -> bool {
         self.random == noted.random && self.starts >= noted.starts
     }
 }
 
-/// As with etcd, later starts need not repeat them.
+/// The cluster settings persisted at a member's first start, so that, as with etcd, later starts
+/// need not repeat the flags.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FirstFlags {
     pub name: String,
     pub cluster: String,
     pub joins: bool,
-    /// The node id that the cluster has given. Otherwise it is derived from `name`.
+    /// The node ID assigned by the cluster, or `None` if the ID is derived from `name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<i32>,
-    /// MemberUpdate has replaced the first of these peer URLs by the second.
+    /// This member's peer URL before and after a MemberUpdate, as `[old, new]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<[String; 2]>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_removed: bool,
-    /// That of its responses, once it has served.
+    /// The cluster ID reported in response headers, stored once the member is ready to serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<u64>,
-    /// The mark in the folder `member` that this program has made. A directory without that folder
-    /// has been wiped.
+    /// The identifier written into the placeholder `member` directory. If this is set but that
+    /// directory is missing, the member has been wiped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member_folder: Option<Mark>,
-    /// The peer URLs that the member calls have given to the others.
+    /// The peer URLs of other members, as set by membership RPCs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<String>,
 }
 
-/// `None` before the first start.
+/// Reads the settings stored at the first start. Returns `None` if the member has never started.
 pub fn first_flags(dir: &Path) -> Result<Option<FirstFlags>, String> {
     read_flags(&dir.join(FIRST_FLAGS))
 }
 
-/// `None` if the file is missing.
+/// Reads stored cluster settings from `path`. Returns `None` if the file does not exist.
 pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
     match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -74,7 +81,7 @@ pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
     }
 }
 
-/// Only its owner can read the keys.
+/// Creates `dir` and its parents with mode 0700, so that only the owner can read the data.
 pub fn create(dir: &Path) -> Result<(), String> {
     DirBuilder::new()
         .recursive(true)
@@ -83,7 +90,8 @@ pub fn create(dir: &Path) -> Result<(), String> {
         .map_err(|error| format!("cannot create {}: {error}", dir.display()))
 }
 
-/// The engine has its log now.
+/// Persists the flags of the first start and deletes the restore files. Call this once the engine
+/// has created its log.
 pub fn note_start(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
     write_whole(&dir.join(FIRST_FLAGS), |file| {
         if dir.join(BACKUP).exists() {
@@ -91,22 +99,22 @@ pub fn note_start(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
         }
         Ok(serde_json::to_writer(file, flags)?)
     })?;
-    // Nothing reads it from now on.
-    let _ = fs::remove_file(dir.join(FOUNDERS));
+    // Errors are ignored, because this file is never read again.
+    let _ = fs::remove_file(dir.join(INITIAL_MEMBERS));
     Ok(())
 }
 
 /// Changes the stored flags of a member that has started.
 pub fn update(dir: &Path, change: impl FnOnce(&mut FirstFlags)) -> Result<(), String> {
     static ONE_AT_A_TIME: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
-    let (_turn, path) = (ONE_AT_A_TIME.lock(), dir.join(FIRST_FLAGS));
+    let (_guard, path) = (ONE_AT_A_TIME.lock(), dir.join(FIRST_FLAGS));
     let read = || io::Result::Ok(serde_json::from_slice(&fs::read(&path)?)?);
     let mut flags = read().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     change(&mut flags);
     write_whole(&path, |file| Ok(serde_json::to_writer(file, &flags)?))
 }
 
-/// The file is whole and durable, or as it was.
+/// Atomically and durably replaces the file at `path` with the output of `write`.
 pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> Result<(), String> {
     let replace = || {
         let dir = absolute(path)?.with_file_name(".");
@@ -121,7 +129,7 @@ pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> 
 
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     match File::open(dir)?.sync_all() {
-        // Shared folders of virtual machines have no fsync for directories.
+        // Some VM shared file systems do not support fsync on directories.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
         synced => synced,
     }

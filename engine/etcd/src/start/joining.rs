@@ -1,4 +1,5 @@
-//! Asks the other members about their cluster, without being a part of it.
+//! Queries peers as an outside client, to obtain this member's ID and to detect removal, a cluster
+//! ID mismatch or a split cluster.
 
 use super::cluster::Cluster;
 use super::node::BOOTSTRAP;
@@ -17,13 +18,16 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
-pub const LOOK_INTERVAL: Duration = Duration::from_secs(5);
-/// A start waits so long for members that listen, but have no leader.
-const FIRST_WORD: Duration = Duration::from_millis(300);
-const SECOND_WORD: Duration = Duration::from_secs(2);
+pub const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long startup waits for peers to report whether this member was removed. Peers without a
+/// leader accept connections but do not answer.
+const STARTUP_QUERY_TIMEOUT: Duration = Duration::from_millis(300);
+const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The id that MemberAdd has given to its peer URL, or that of the member with its name. `None`:
-/// the cluster knows neither, so the id is derived from the name.
+/// Asks the cluster for this joining member's node ID, matching first by the peer URL given to
+/// MemberAdd and then by name.
+///
+/// Returns `None` if neither matches, in which case the ID is derived from the name.
 pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, String> {
     let Listing {
         members,
@@ -37,7 +41,7 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
             "the member {0} was removed. Run `etcdctl member add {0} --peer-urls={1}` first",
             cluster.name, cluster.advertised
         )),
-        // A member that has changed its name keeps the id of its first one.
+        // A renamed member keeps the ID derived from its original name.
         None if members.iter().any(|one| one.id == member_id(cluster.id)) => Err(format!(
             "another member has the id of the name {0}. Run `etcdctl member add {0} \
              --peer-urls={1}` first",
@@ -47,13 +51,18 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, 
     }
 }
 
-/// MemberAdd has made this entry for the member's peer URL, and no member has taken it.
+/// Returns whether `entry` was created by MemberAdd for this member's peer URL and has not been
+/// claimed yet.
 fn is_free_seat(entry: &MemberInfo, cluster: &Cluster) -> bool {
     let mut urls = entry.peer_urls.iter().filter_map(|url| url.parse().ok());
-    entry.name.is_empty() && urls.any(|url| is_same_place(&url, &cluster.advertised))
+    entry.name.is_empty() && urls.any(|url| is_same_address(&url, &cluster.advertised))
 }
 
-/// A member that starts as a first one does not ask for its id, so it would never get its vote.
+/// Fails if MemberAdd reserved an ID for this member but it started as a non-voter under another
+/// ID.
+///
+/// This happens without `--initial-cluster-state=existing`, and the member would never become a
+/// voter.
 pub fn check_seat_is_taken(member: &Member, cluster: &Cluster, dir: &Path) -> Result<(), String> {
     let is_missed = |one: &&MemberInfo| one.id != member.info.id && is_free_seat(one, cluster);
     match listed(member).iter().find(is_missed) {
@@ -68,7 +77,7 @@ pub fn check_seat_is_taken(member: &Member, cluster: &Cluster, dir: &Path) -> Re
     }
 }
 
-/// Tells if the other members have formed a cluster that this directory is not from.
+/// Logs an error if the peers belong to a different cluster than this data directory.
 pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
     let addresses = Vec::from_iter(cluster.addresses());
     let Some(own) = cluster.first.cluster_id.filter(|_| !addresses.is_empty()) else {
@@ -76,7 +85,7 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
     };
     let listing = listing_at(config, addresses.join(","), cluster.id).await;
     if ![0, own].contains(&listing.cluster_id) {
-        // The scripts of installers look for the first words.
+        // Installer scripts search the log for the start of this message.
         tracing::error!(
             "\"error\":\"cluster ID mismatch\": this directory is of the cluster {own:x}, and its \
              peers are of {:x}. Correct their URLs, or empty the directory and add the member",
@@ -85,16 +94,21 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
     }
 }
 
-/// The address of a member that says that this one is removed, if no member says otherwise. After
-/// `--force-new-cluster` only the survivor knows that, and the old members would form a second
-/// cluster. But the flag may have been a mistake, so a cluster that serves them counts more.
+/// Returns the address of a peer that reports this member as removed, unless another peer
+/// disagrees.
+///
+/// After `--force-new-cluster`, only the survivor knows of the removal, and the old members would
+/// otherwise form a second cluster. The flag may have been a mistake, though, so a working cluster
+/// that still includes this member takes precedence.
 pub async fn find_remover(config: &Config, cluster: &Cluster) -> Option<String> {
     let own = cluster.first.cluster_id?;
-    let (mut verdicts, mut remover) = (verdicts(config, cluster, own), None);
-    let mut deadline = Instant::now() + FIRST_WORD;
-    while let Ok(Some(verdict)) = timeout_at(deadline, verdicts.next()).await {
-        match verdict {
-            Some((address, true)) => (remover, deadline) = (Some(address), deadline + SECOND_WORD),
+    let (mut removal_reports, mut remover) = (removal_reports(config, cluster, own), None);
+    let mut deadline = Instant::now() + STARTUP_QUERY_TIMEOUT;
+    while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
+        match report {
+            Some((address, true)) => {
+                (remover, deadline) = (Some(address), deadline + PEER_QUERY_TIMEOUT)
+            }
             Some((_, false)) => return None,
             None => {}
         }
@@ -102,17 +116,20 @@ pub async fn find_remover(config: &Config, cluster: &Cluster) -> Option<String> 
     remover
 }
 
-/// Reports a survivor that has forced a new cluster while this member runs. It never ends.
+/// Periodically checks whether a peer has split off with `--force-new-cluster`, and logs an error
+/// if so. Never returns.
 pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster, own: u64) {
     loop {
-        sleep(LOOK_INTERVAL).await;
+        sleep(PEER_CHECK_INTERVAL).await;
         if !misses_a_voter(member).await {
             continue;
         }
-        let (mut verdicts, deadline) =
-            (verdicts(config, cluster, own), Instant::now() + SECOND_WORD);
-        while let Ok(Some(verdict)) = timeout_at(deadline, verdicts.next()).await {
-            if let Some((address, true)) = verdict {
+        let (mut removal_reports, deadline) = (
+            removal_reports(config, cluster, own),
+            Instant::now() + PEER_QUERY_TIMEOUT,
+        );
+        while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
+            if let Some((address, true)) = report {
                 tracing::error!(
                     "the member at {address} is of a cluster that has removed this one. If it was \
                      started with --force-new-cluster, there are two clusters. Stop one of them"
@@ -122,8 +139,9 @@ pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster
     }
 }
 
-/// For each other address that leads to the cluster `own`, whether this member is removed there.
-fn verdicts(
+/// Asks all known peers whether this member was removed. Yields `(address, is_removed)` for each
+/// peer that responds with the cluster ID `own`.
+fn removal_reports(
     config: &Config,
     cluster: &Cluster,
     own: u64,
@@ -145,7 +163,8 @@ async fn misses_a_voter(member: &Member) -> bool {
     }
 }
 
-/// It is empty if no leader responds.
+/// Fetches the member list from the leader, through `addresses`. Returns an empty list if no leader
+/// responds.
 async fn listing_at(config: &Config, addresses: String, id: i32) -> Listing {
     let config = config.clone().set(BOOTSTRAP, addresses);
     let response = config.ask_leader(question(id)).await;
@@ -174,7 +193,7 @@ async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
     }
 }
 
-pub fn is_same_place(one: &Url, other: &Url) -> bool {
+pub fn is_same_address(one: &Url, other: &Url) -> bool {
     let addresses =
         |url: &Url| BTreeSet::from_iter(url.address().to_socket_addrs().into_iter().flatten());
     one == other || one.port == other.port && !addresses(one).is_disjoint(&addresses(other))

@@ -1,4 +1,4 @@
-//! Starts the node of the engine.
+//! Configures and starts the `quorate-engine` node.
 
 use super::cluster::Cluster;
 use super::flags::Flags;
@@ -11,7 +11,8 @@ use std::path::Path;
 pub const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
 
-/// The configuration without the choice for an empty directory.
+/// The engine configuration and peer TLS state, before deciding whether to format or restore an
+/// empty data directory.
 pub struct Setup {
     pub config: Config,
     pub peers: peer_tls::Peers,
@@ -37,7 +38,7 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
         true => Config::join(dir, cluster.id, &own, &listed),
         false => Config::new(dir, cluster.id, &listed),
     };
-    // etcd starts on each file system.
+    // Like etcd, accept any file system.
     let mut config = config.set(ANY_FILE_SYSTEM, true);
     if !cluster.takes_free_port() {
         let listener = ports::peer_address(&cluster.listener);
@@ -45,7 +46,7 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
             .set("listeners", format!("CONTROLLER://{listener}"))
             .set("advertised.listeners", format!("CONTROLLER://{own}"));
     }
-    // The log may name addresses at which none of the others listens any more.
+    // The peer addresses in the log may all be outdated.
     if !cluster.first.peers.is_empty() {
         config = config.set(BOOTSTRAP, Vec::from_iter(cluster.addresses()).join(","));
     }
@@ -55,10 +56,11 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
         token => config = config.name(token),
     }
     let (mut config, mut peers) = peer_tls::configure(config, flags, dir, cluster)?;
-    // The store has the same bytes again, so the log keeps the least in memory.
+    // The store already holds the same data, so keep the log's in-memory tail minimal.
     config = config.set("log.tail.bytes", 16 << 20);
     for setting in &flags.engine {
-        // As in a properties file, a colon serves too. Some programs cut a variable at its `=`.
+        // As in a properties file, a colon also works, because some tools truncate a variable's
+        // value at `=`.
         let (key, value) = setting
             .split_once(['=', ':'])
             .ok_or("--quorate needs KEY=VALUE")?;
@@ -85,7 +87,7 @@ pub fn start(
     };
     directory::create(dir)?;
     let node = Node::start(config, machine)
-        .map_err(|error| peers.with_real_paths(in_words_of_etcd(&error.to_string())))?;
+        .map_err(|error| peers.with_real_paths(with_etcd_flag_names(&error.to_string())))?;
     peers.save_certificate();
     if cluster.is_first_start {
         directory::note_start(dir, &cluster.first)?;
@@ -95,8 +97,8 @@ pub fn start(
     Ok(node)
 }
 
-/// Names etcd's flags where a message of the engine names its own settings.
-fn in_words_of_etcd(message: &str) -> String {
+/// Replaces the engine's setting names in an error message with the corresponding etcd flags.
+fn with_etcd_flag_names(message: &str) -> String {
     let message = message.replace("Config::format_if_empty", "an empty directory");
     let message = message.replace("Config::recover_alone", "--force-new-cluster");
     let parts = message.split(ANY_FILE_SYSTEM);

@@ -2,7 +2,7 @@
 
 use super::settings::Settings;
 use crate::server::handshake::Acceptor;
-use crate::server::listener::{Offer, Port, Schemes};
+use crate::server::listener::{Apis, Port, Schemes};
 use crate::server::port::Listening;
 use crate::url::{ClientUrl, Url};
 use rustix::net::sockopt;
@@ -13,10 +13,11 @@ use std::sync::Arc;
 use std::{fs, io};
 use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
 
-/// The file of a Unix socket. It is removed with this value.
+/// A guard that deletes a Unix socket file on drop.
 pub struct SocketFile {
     path: String,
-    /// A later file can have the same inode, so its time counts too.
+    /// The inode number and modification time of the socket file. The time is needed because inode
+    /// numbers are reused.
     identity: (u64, i64, i64),
 }
 
@@ -26,7 +27,7 @@ fn identity_of(path: &str) -> io::Result<(u64, i64, i64)> {
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        // The next member may already listen there.
+        // A newer process may already have replaced the socket.
         if identity_of(&self.path).is_ok_and(|now| now == self.identity) {
             let _ = fs::remove_file(&self.path);
         }
@@ -35,12 +36,13 @@ impl Drop for SocketFile {
 
 #[derive(PartialEq)]
 enum Place {
-    /// A name such as `localhost` means each of its addresses that this machine has.
+    /// All TCP addresses that the URL's host resolves to, of which the locally available ones are
+    /// bound.
     Tcp(BTreeSet<SocketAddr>),
     Unix(String),
 }
 
-/// A place, with the first URL that names it.
+/// An address to listen on, with the first URL that refers to it and the schemes it serves.
 struct Wanted<'a> {
     url: &'a ClientUrl,
     place: Place,
@@ -84,13 +86,13 @@ pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), S
     Ok((ports, files))
 }
 
-/// A URL with TLS and one without it can share a place.
+/// Groups the listen URLs by socket address. A TLS URL and a plaintext URL can share one address.
 fn places<'a>(
-    urls: &'a [(ClientUrl, Offer)],
+    urls: &'a [(ClientUrl, Apis)],
     tls: Option<&Arc<Acceptor>>,
 ) -> Result<Vec<Wanted<'a>>, String> {
     let mut all: Vec<Wanted<'_>> = Vec::new();
-    for (url, offer) in urls {
+    for (url, apis) in urls {
         let place = match url {
             ClientUrl::Tcp(tcp) => {
                 let addresses = tcp.address().to_socket_addrs();
@@ -113,11 +115,11 @@ fn places<'a>(
         let earlier = match url.is_tls() {
             true => {
                 let tls = Arc::clone(tls.ok_or_else(|| format!("{url} needs a certificate"))?);
-                schemes.tls.replace((tls, *offer)).map(|(_, offer)| offer)
+                schemes.tls.replace((tls, *apis)).map(|(_, apis)| apis)
             }
-            false => schemes.plain.replace(*offer),
+            false => schemes.plain.replace(*apis),
         };
-        if earlier.is_some_and(|earlier| earlier != *offer) {
+        if earlier.is_some_and(|earlier| earlier != *apis) {
             return Err(format!(
                 "two of the --listen flags have {url}. Give each flag its own port"
             ));
@@ -126,7 +128,8 @@ fn places<'a>(
     Ok(all)
 }
 
-/// `named` are the addresses of all URLs.
+/// Binds listeners for the resolved `addresses` of one URL. `named` holds the addresses of all
+/// configured URLs, to avoid conflicts between IPv4 and IPv6.
 fn bind_all(
     url: &ClientUrl,
     addresses: BTreeSet<SocketAddr>,
@@ -152,7 +155,7 @@ fn bind_all(
             tracing::info!(%address, "{url} has taken a free port");
         }
         sockets.push(socket);
-        // As in Go, 0.0.0.0 means IPv6 too, unless another URL chooses the addresses of IPv6.
+        // As in Go, 0.0.0.0 also covers IPv6, unless another URL binds IPv6 on this port.
         if address.is_ipv4() && address.ip().is_unspecified() && !has_other_family(address) {
             match bind((Ipv6Addr::UNSPECIFIED, address.port()).into(), true) {
                 Ok(socket) => sockets.push(socket),
@@ -167,7 +170,7 @@ fn bind_all(
     Ok(sockets.into_iter().map(Listening::Tcp).collect())
 }
 
-/// Without `is_one_family`, `[::]` also takes the port of IPv4.
+/// Binds a TCP listener. Unless `is_one_family` is true, `[::]` also accepts IPv4 connections.
 fn bind(address: SocketAddr, is_one_family: bool) -> io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
@@ -181,7 +184,7 @@ fn bind(address: SocketAddr, is_one_family: bool) -> io::Result<TcpListener> {
     socket.listen(4096)
 }
 
-/// Replaces the socket that a killed process has left, and no other file.
+/// Binds a Unix socket. Replaces a stale socket left by a killed process, but never any other file.
 async fn bind_unix(path: &str) -> io::Result<UnixListener> {
     if let Ok(file) = fs::symlink_metadata(path) {
         if !file.file_type().is_socket() {
@@ -195,8 +198,8 @@ async fn bind_unix(path: &str) -> io::Result<UnixListener> {
     UnixListener::bind(path)
 }
 
-/// The address on which the engine listens for peers. `[::]` takes the place of 0.0.0.0 where it
-/// serves IPv4 too.
+/// Returns the address on which the engine listens for peers. On dual-stack hosts, `0.0.0.0` is
+/// replaced with `[::]`.
 pub fn peer_address(url: &Url) -> String {
     let has_both = || TcpSocket::new_v6().is_ok_and(|one| sockopt::ipv6_v6only(&one) == Ok(false));
     match url.host == "0.0.0.0" && has_both() {

@@ -1,10 +1,10 @@
-//! The meaning of the flags, apart from those for the cluster.
+//! Interprets the flags for client listeners, limits, logging and auto-compaction.
 
 use super::flags::Flags;
 use super::self_signed::SelfSigned;
 use super::tls_flags;
-use crate::server::chores::Retention;
-use crate::server::listener::Offer;
+use crate::server::background::Retention;
+use crate::server::listener::Apis;
 use crate::server::member::Limits;
 use crate::tls::Files;
 use crate::url::ClientUrl;
@@ -12,21 +12,23 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tracing::Level;
 
-/// A command must fit into a proposal.
+/// The upper limit of `--max-request-bytes`, which ensures that a request fits into one Raft
+/// proposal.
 const REQUEST_BYTES_MAX: usize = 7 << 20;
 
-/// It has etcd's words, because scripts look for them.
+/// The error for an https metrics URL without a certificate. It uses etcd's wording, because
+/// scripts match on it.
 const NO_CERTIFICATE_FOR_METRICS: &str = "client TLS key/cert (--cert-file, --key-file) must be \
     provided for metrics secure url. Add them, or use http in --listen-metrics-urls";
 
 pub struct Settings {
     pub dir: PathBuf,
-    pub ports: Vec<(ClientUrl, Offer)>,
+    pub ports: Vec<(ClientUrl, Apis)>,
     pub advertised: Vec<String>,
     pub tls: Option<Files>,
-    /// It takes the place of the certificate and the key of `tls`.
+    /// The `--auto-tls` certificate, which replaces the certificate and key in `tls`.
     pub self_signed: Option<SelfSigned>,
-    /// The common name of a client's certificate is its user.
+    /// Whether the common name of a client certificate is used as the user name.
     pub certificates_name_users: bool,
     pub limits: Limits,
     pub retention: Option<Retention>,
@@ -51,13 +53,13 @@ impl Settings {
         let ports: Vec<_> = kinds
             .into_iter()
             .flat_map(|(urls, grpc, json)| {
-                urls.into_iter().map(move |url| (url, Offer { grpc, json }))
+                urls.into_iter().map(move |url| (url, Apis { grpc, json }))
             })
             .collect();
-        let serves_keys = |offer: &Offer| offer.grpc || offer.json;
+        let serves_keys = |apis: &Apis| apis.grpc || apis.json;
         let secure: Vec<_> = ports.iter().filter(|(url, _)| url.is_tls()).collect();
         let tls = tls_flags::files(flags, "", !secure.is_empty()).map_err(|error| {
-            let is_for_metrics = secure.iter().all(|(_, offer)| !serves_keys(offer));
+            let is_for_metrics = secure.iter().all(|(_, apis)| !serves_keys(apis));
             match error == tls_flags::no_certificate("") && is_for_metrics {
                 true => NO_CERTIFICATE_FOR_METRICS.to_owned(),
                 false => error,
@@ -65,7 +67,7 @@ impl Settings {
         })?;
         for (url, _) in ports
             .iter()
-            .filter(|(url, offer)| tls.is_some() && !url.is_tls() && serves_keys(offer))
+            .filter(|(url, apis)| tls.is_some() && !url.is_tls() && serves_keys(apis))
         {
             tracing::warn!("{url} serves all keys without TLS and without certificates");
         }
@@ -97,14 +99,14 @@ pub fn log_level(flags: &Flags) -> Result<Level, String> {
     }
 }
 
-/// A time as Go writes it, or a number of `unit`.
+/// Parses a duration in Go syntax. A bare integer is interpreted in `unit`.
 fn duration(text: &str, unit: &str) -> Result<Duration, humantime::DurationError> {
     let unit = if text.parse::<u64>().is_ok() {
         unit
     } else {
         ""
     };
-    // Go also takes a plus, two signs for micro, and a fraction without its zero.
+    // Go also accepts a leading plus, both Unicode micro signs, and fractions such as `.5`.
     let text = text
         .trim_start_matches('+')
         .replace(['\u{b5}', '\u{3bc}'], "u");

@@ -1,8 +1,9 @@
-//! Keeps the peer URLs that the member calls have set, because a start needs them before the log.
+//! Persists the peer URLs set by membership RPCs, because startup needs them before the log is
+//! replayed.
 
 use super::cluster::Cluster;
 use super::directory::{self, FirstFlags};
-use super::joining::is_same_place;
+use super::joining::is_same_address;
 use crate::server::member::Member;
 use crate::url::Url;
 use std::path::Path;
@@ -14,8 +15,10 @@ const TICK: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Returns when this member has got a new URL at which it already listens. The node must then
-/// start again to advertise it, if `check_start` allows that.
+/// Persists peer URL changes as they occur.
+///
+/// Returns when the node should restart to advertise a new URL. This requires that the member
+/// already listens at that URL and that `check_start` succeeds.
 pub async fn follow(
     member: &Member,
     dir: &Path,
@@ -26,7 +29,7 @@ pub async fn follow(
     loop {
         match note(member, dir, cluster, &mut noted) {
             Ok(Some(new)) if own.as_ref() != Some(&new) => {
-                if !is_same_place(&new, &cluster.advertised) && listens_at(cluster, &new).await {
+                if !is_same_address(&new, &cluster.advertised) && listens_at(cluster, &new).await {
                     match check_start() {
                         Ok(()) => {
                             return tracing::warn!(
@@ -51,8 +54,8 @@ pub async fn follow(
     }
 }
 
-/// Writes the URLs if they differ from those in `noted`. Returns the member's own one, if the node
-/// advertises another.
+/// Persists the current peer URLs if they differ from those in `noted`. Returns this member's new
+/// URL if the node still advertises a different one.
 pub fn note(
     member: &Member,
     dir: &Path,
@@ -74,7 +77,7 @@ pub fn note(
     let new = urls.first().filter(|_| !is_advertised);
     let moved = match new {
         Some(new) => Some([&cluster.flagged, new].map(Url::to_string)),
-        // A second update may have taken the first one back.
+        // A second update may have reverted the first.
         None => cluster.first.moved.clone(),
     };
     if (&moved, &peers) != (&noted.moved, &noted.peers) {

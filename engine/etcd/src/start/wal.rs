@@ -1,6 +1,7 @@
-//! Reads the log (WAL) that `etcdutl snapshot restore` writes, and refuses each other one.
+//! Reads the write-ahead log (WAL) created by `etcdutl snapshot restore`, and rejects any other
+//! WAL.
 //!
-//! Such a log adds each of its n members in term 1, and then marks a snapshot at index n. etcd
+//! Such a log adds each of its n members in term 1, and then records a snapshot at index n. etcd
 //! appends to it as soon as it takes part in an election.
 
 use crate::api::schema::{Message, messages};
@@ -12,18 +13,20 @@ use std::io::Read;
 use std::path::Path;
 
 const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
-/// The records take some hundred bytes for each member. Zeros fill the rest of the file.
+/// The maximum number of bytes read from the WAL file. The records take a few hundred bytes per
+/// member, and the rest is zero-filled.
 const BYTES_MAX: u64 = 1 << 20;
 const USED: &str = "etcd has run on it";
 
-// The kinds of records.
+// WAL record types.
 const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
 const STATE: i64 = 3;
 const CRC: i64 = 4;
 const SNAPSHOT: i64 = 5;
-/// The kind of an entry that changes the members, and the kind of a change that adds a voter.
+/// The Raft entry type of a membership change in etcd's WAL.
 const CONF_CHANGE: i64 = 1;
+/// The type of an etcd membership change that adds a voter.
 const ADD_VOTER: i64 = 0;
 
 messages! {
@@ -37,24 +40,25 @@ messages! {
 }
 
 #[derive(Deserialize)]
-pub struct Founder {
+pub struct InitialMember {
     pub id: u64,
     pub name: String,
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
 }
 
-/// The cluster that a restored directory is to begin.
+/// The initial cluster configuration recorded in a WAL that etcdutl has restored.
 #[derive(Default)]
-pub struct Founding {
+pub struct InitialCluster {
     pub cluster_id: u64,
     pub own_id: u64,
-    pub members: Vec<Founder>,
+    pub members: Vec<InitialMember>,
     snapshot_index: u64,
 }
 
-/// The error completes the sentence "The directory stays untouched, because".
-pub fn read(dir: &Path) -> Result<Founding, String> {
+/// Reads the initial cluster configuration from the WAL in `dir`. An error is phrased to follow
+/// "The directory stays untouched, because".
+pub fn read(dir: &Path) -> Result<InitialCluster, String> {
     let path = dir.join(FIRST_FILE);
     let unreadable = |error| format!("{} is unreadable: {error}", path.display());
     let names = dir.read_dir().map_err(unreadable)?.flatten();
@@ -73,38 +77,39 @@ pub fn read(dir: &Path) -> Result<Founding, String> {
 
 #[derive(Debug, PartialEq)]
 pub enum Fault {
-    /// etcd has written to the log.
+    /// etcd has written to the WAL since it was restored.
     Used,
-    /// The record that begins at this byte is unreadable.
+    /// The WAL record at this byte offset is corrupt.
     Damaged(usize),
 }
 
-pub fn parse(bytes: &[u8]) -> Result<Founding, Fault> {
-    let (mut founding, mut at) = (Founding::default(), 0);
+pub fn parse(bytes: &[u8]) -> Result<InitialCluster, Fault> {
+    let (mut cluster, mut at) = (InitialCluster::default(), 0);
     let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
     while bytes[at..].iter().any(|byte| *byte != 0) {
-        // etcdutl writes nothing after the mark of its snapshot.
-        if founding.snapshot_index > 0 {
+        // etcdutl writes nothing after the snapshot record.
+        if cluster.snapshot_index > 0 {
             return Err(Fault::Used);
         }
         let (record, length) = frame(&bytes[at..]).ok_or(Fault::Damaged(at))?;
         crc.update(&record.data);
         if crc.finalize() != u64::from(record.crc) {
             return Err(Fault::Damaged(at));
-        } else if !founding.take(record).ok_or(Fault::Damaged(at))? {
+        } else if !cluster.take(record).ok_or(Fault::Damaged(at))? {
             return Err(Fault::Used);
         }
         at += length;
     }
-    let has_own = (founding.members.iter()).any(|one| one.id == founding.own_id);
+    let has_own = (cluster.members.iter()).any(|one| one.id == cluster.own_id);
     match has_own {
-        true if founding.snapshot_index == founding.members.len() as u64 => Ok(founding),
+        true if cluster.snapshot_index == cluster.members.len() as u64 => Ok(cluster),
         true => Err(Fault::Used),
         false => Err(Fault::Damaged(at)),
     }
 }
 
-/// The first record, and its length with head and padding.
+/// Decodes the first WAL record in `bytes`, and returns it with its length, including header and
+/// padding.
 fn frame(bytes: &[u8]) -> Option<(Record, usize)> {
     let (head, rest) = bytes.split_first_chunk()?;
     let head = u64::from_le_bytes(*head);
@@ -119,8 +124,9 @@ fn decode<M: Message>(bytes: Bytes) -> Option<M> {
     M::decode(bytes).ok()
 }
 
-impl Founding {
-    /// Returns whether etcdutl writes such a record, or `None` if it is unreadable.
+impl InitialCluster {
+    /// Applies one WAL record. Returns whether etcdutl could have written it, or `None` if it
+    /// cannot be decoded.
     fn take(&mut self, Record { kind, data, .. }: Record) -> Option<bool> {
         match kind {
             CRC => {}
@@ -137,9 +143,9 @@ impl Founding {
                 if change.kind != ADD_VOTER {
                     return Some(false);
                 }
-                let founder: Founder = serde_json::from_slice(&change.member).ok()?;
-                founder.peer_urls.first()?;
-                self.members.push(founder);
+                let initial: InitialMember = serde_json::from_slice(&change.member).ok()?;
+                initial.peer_urls.first()?;
+                self.members.push(initial);
             }
             STATE => return Some(decode::<State>(data)?.term == 1),
             SNAPSHOT => self.snapshot_index = decode::<Mark>(data)?.index,

@@ -1,4 +1,5 @@
-//! Users and roles, and the changes to them. `rights.rs` says what they allow.
+//! The replicated users and roles, and the commands that change them. Permission checks are in
+//! `rights.rs`.
 
 use super::spans::Spans;
 use crate::api::error::{Error, Result};
@@ -13,24 +14,26 @@ use imbl::OrdMap;
 use prost::Message;
 use std::sync::Arc;
 
-/// The name of the first user, and of the role that allows everything.
+/// The name of both the administrator user and the role that permits everything.
 pub const ROOT: &str = "root";
 const BYTES_MAX: usize = 32 << 20;
-/// A user, a role or a permission counts so much beside its names and keys.
+/// The fixed overhead charged against the auth quota for each user, role and permission.
 const ITEM_BYTES: usize = 128;
-/// The longest key in etcd's files.
+/// The maximum length of a user or role name, which is the key size limit of etcd's database.
 const NAME_BYTES_MAX: usize = 32 << 10;
 
 messages! {
-    /// Tags 1 to 4 are those of etcd's files. `roles` are sorted. `since` is the auth revision of
-    /// its password: earlier logins count no more.
+    /// A user account. Tags 1 to 4 match etcd's database format, and `roles` is sorted.
+    ///
+    /// `since` is the auth revision at which the password was set. Earlier logins are invalid.
     User {
         1 name: string, 2 hash: bytes, 3 roles: many(string), 4 options: one(UserOptions),
         15 since: uint64
     }
-    /// As in etcd's files.
+    /// A role and its key permissions, in etcd's database format.
     Role { 1 name: string, 2 permissions: many(Permission) }
-    /// Exactly one field is set. No password is among them, only its hash.
+    /// A replicated change to the auth state, with exactly one field set. Passwords appear only as
+    /// hashes.
     AuthChange {
         1 enable: bool, 2 disable: bool, 3 add_user: one(User), 4 delete_user: one(Name),
         5 set_password: one(User), 6 grant_role: one(RoleGrant), 7 revoke_role: one(RoleRevoke),
@@ -61,18 +64,19 @@ impl Role {
     }
 }
 
-/// A role, and the keys that it may read and write.
+/// A role, with its readable and writable key ranges precomputed.
 #[derive(Debug, PartialEq)]
-pub(super) struct Reach {
+pub(super) struct IndexedRole {
     role: Role,
     pub readable: Spans,
     pub writable: Spans,
 }
 
-impl Reach {
+impl IndexedRole {
     fn of(role: Role) -> Arc<Self> {
         let spans = |wanted| {
-            // Old releases of etcd stored permissions with an empty key. They allow nothing there.
+            // Old etcd releases stored permissions with an empty key. As in etcd, they grant
+            // nothing.
             let all = role.permissions.iter().filter(|one| !one.key.is_empty());
             let fitting = all.filter(|one| [wanted, access::READWRITE].contains(&one.access));
             Spans::of(fitting.map(|one| (&one.key, &one.range_end)))
@@ -85,14 +89,16 @@ impl Reach {
     }
 }
 
-/// A clone shares the memory.
+/// The replicated authentication state, including all users and roles. Clones are cheap because
+/// they share memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Auth {
     pub is_enabled: bool,
-    /// It begins at 1. Each change adds 1, except the one that enables authentication.
+    /// The auth revision, which starts at 1 and is incremented by every change except enabling
+    /// authentication.
     pub revision: u64,
     users: OrdMap<String, Arc<User>>,
-    roles: OrdMap<String, Arc<Reach>>,
+    roles: OrdMap<String, Arc<IndexedRole>>,
     bytes: usize,
 }
 
@@ -108,7 +114,7 @@ impl Auth {
             user.roles.sort();
             (user.name.clone(), Arc::new(user))
         });
-        let roles = (roles.into_iter()).map(|role| (role.name.clone(), Reach::of(role)));
+        let roles = (roles.into_iter()).map(|role| (role.name.clone(), IndexedRole::of(role)));
         let mut auth = Self {
             is_enabled,
             revision: revision.max(1),
@@ -126,7 +132,7 @@ impl Auth {
     }
 
     pub fn roles(&self) -> impl Iterator<Item = &Role> {
-        self.roles.values().map(|reach| &reach.role)
+        self.roles.values().map(|indexed_role| &indexed_role.role)
     }
 
     pub fn user(&self, name: &str) -> Result<&User> {
@@ -134,14 +140,17 @@ impl Auth {
     }
 
     pub fn role(&self, name: &str) -> Result<&Role> {
-        (self.reach(name).map(|reach| &reach.role)).ok_or(Error::NO_ROLE)
+        (self
+            .indexed_role(name)
+            .map(|indexed_role| &indexed_role.role))
+        .ok_or(Error::NO_ROLE)
     }
 
-    pub(super) fn reach(&self, role: &str) -> Option<&Reach> {
-        self.roles.get(role).map(|reach| &**reach)
+    pub(super) fn indexed_role(&self, role: &str) -> Option<&IndexedRole> {
+        self.roles.get(role).map(|indexed_role| &**indexed_role)
     }
 
-    /// It differs after each change.
+    /// Returns a value that changes whenever the auth state changes.
     pub fn stamp(&self) -> (bool, u64) {
         (self.is_enabled, self.revision)
     }
@@ -206,7 +215,7 @@ impl Auth {
         }
     }
 
-    /// Returns whether the user lacked it.
+    /// Grants a role to a user. Returns `false` if the user already had it.
     fn grant_role(&mut self, RoleGrant { user, role }: &RoleGrant) -> Result<bool> {
         let mut user = self.user(user)?.clone();
         Error::NO_ROLE.unless(role == ROOT || self.role(role).is_ok())?;
@@ -267,16 +276,25 @@ impl Auth {
     fn put_role(&mut self, role: Role) -> Result<()> {
         let old = self.role(&role.name).map_or(0, Role::bytes);
         self.count(&role.name, old, role.bytes())?;
-        self.roles.insert(role.name.clone(), Reach::of(role));
+        self.roles.insert(role.name.clone(), IndexedRole::of(role));
         Ok(())
     }
 
-    /// An item of `old` bytes gets `new` bytes. It may always shrink.
+    /// Updates the auth quota usage for a user or role that changes from `old` to `new` bytes.
+    /// Growth beyond the limits fails, but shrinking always succeeds.
     fn count(&mut self, name: &str, old: usize, new: usize) -> Result<()> {
         let bytes = self.bytes - old + new;
         Error::TOO_LARGE.unless(new <= old || name.len() <= NAME_BYTES_MAX)?;
         Error::AUTH_FULL.unless(new <= old || bytes <= BYTES_MAX)?;
         self.bytes = bytes;
         Ok(())
+    }
+
+    /// Panics unless the auth quota usage is exact and each user's roles are sorted.
+    pub(super) fn check_invariants(&self) {
+        let users: usize = self.users().map(User::bytes).sum();
+        let roles: usize = self.roles().map(Role::bytes).sum();
+        assert_eq!(self.bytes, users + roles);
+        assert!(self.users().all(|user| user.roles.is_sorted()));
     }
 }

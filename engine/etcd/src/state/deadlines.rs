@@ -1,19 +1,22 @@
-//! When leases end, as the leader of one epoch sees it.
+//! Lease expiry times, tracked by the leader for the duration of its epoch.
 //!
-//! Its clock runs only between ticks that a majority has confirmed. A stall counts for half a
-//! second, so it ends no lease whose renewal had to wait.
+//! Deadlines are not replicated: a new leader restarts every lease with its full TTL. They are
+//! measured on a *lease clock*, which advances by at most half a second between two ticks that a
+//! quorum has confirmed. A stall of the cluster therefore does not expire leases whose renewals it
+//! delayed.
 
 use super::store::Lease;
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 const STEP_MAX: Duration = Duration::from_millis(500);
-/// A member that is no voter leaves the list after this silence.
-const MEMBER_SILENCE: Duration = Duration::from_secs(10);
+/// How long a non-voter may send no heartbeat before it is dropped from the member list.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Deadlines {
     pub epoch: u32,
-    /// The time of the last tick, by this clock and by the machine's.
+    /// The time of the last tick, on both the lease clock (which pauses during stalls) and the
+    /// system clock.
     ticked: (Duration, Instant),
     by_lease: HashMap<i64, Duration>,
     by_time: BTreeSet<(Duration, i64)>,
@@ -21,7 +24,7 @@ pub struct Deadlines {
 }
 
 impl Deadlines {
-    /// Each lease begins again with its whole TTL.
+    /// Creates the deadlines for a new leader, restarting every lease with its full TTL.
     pub fn new<'a>(epoch: u32, leases: impl Iterator<Item = &'a Lease>) -> Self {
         let (by_lease, by_time, heard) = Default::default();
         let mut deadlines = Self {
@@ -43,14 +46,15 @@ impl Deadlines {
         self.ticked = (self.now(), Instant::now());
     }
 
-    /// The leases that had ended at the last tick.
+    /// Returns the IDs of the leases that had expired as of the last tick.
     pub fn ended(&self) -> impl Iterator<Item = i64> {
         self.by_time
             .range(..=(self.ticked.0, i64::MAX))
             .map(|(_, id)| *id)
     }
 
-    /// `None` if it has ended. Its expiry may be in flight then, so it must not be renewed.
+    /// Returns the remaining time of a lease, or `None` if it is unknown or expired. An expired
+    /// lease must not be renewed, because its revocation may be in flight.
     pub fn left(&self, id: i64) -> Option<Duration> {
         self.by_lease
             .get(&id)
@@ -65,7 +69,8 @@ impl Deadlines {
         self.by_time.insert((end, lease.id));
     }
 
-    /// A command may have begun or ended this lease.
+    /// Starts or stops tracking a lease after a command that may have granted or revoked it.
+    /// `lease` is `None` if it no longer exists.
     pub fn follow(&mut self, id: i64, lease: Option<&Lease>) {
         match lease {
             None => self.forget(id),
@@ -86,6 +91,6 @@ impl Deadlines {
 
     pub fn is_silent(&mut self, member: u64) -> bool {
         let now = self.now();
-        *self.heard.entry(member).or_insert(now) + MEMBER_SILENCE < now
+        *self.heard.entry(member).or_insert(now) + HEARTBEAT_TIMEOUT < now
     }
 }

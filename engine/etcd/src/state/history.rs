@@ -1,6 +1,10 @@
-//! The writes since the last Compact, in their order. A clone shares the memory.
+//! The ordered list of writes since the last compaction, used by watches and by reads at past
+//! revisions.
 //!
-//! Each write has a *position*, which counts from the creation of this history.
+//! Each write has a *position*, counted from the creation of the history, and revisions never
+//! decrease with the position. A write refers to the version that it replaced, so the versions of
+//! one key form a backward chain, with skip pointers for fast searches. Writes are stored in
+//! copy-on-write blocks, which makes clones cheap.
 
 use super::entry::Entry;
 use imbl::OrdMap;
@@ -24,16 +28,18 @@ impl Change {
 #[derive(Clone)]
 struct Link {
     change: Change,
-    /// The counted bytes of all versions that were replaced up to here.
+    /// The cumulative quota size of all versions replaced by this and earlier writes.
     replaced_bytes: i64,
     jump: Jump,
 }
 
-/// A shortcut to an earlier version of the same key. Two equal jumps in a row give the next version
-/// one that spans both, so a search needs a logarithmic number of them (Myers, 1983).
+/// A skip pointer to an earlier version of the same key.
+///
+/// After two consecutive jumps of equal length, the next version gets a jump that spans both, so a
+/// search takes a logarithmic number of steps (Myers, 1983).
 #[derive(Clone, Copy, Default)]
 struct Jump {
-    /// The difference of the positions. It is 0 without a shortcut.
+    /// The number of history positions to jump back, or 0 if there is no skip pointer.
     distance: u32,
     versions: u32,
 }
@@ -42,7 +48,7 @@ type Block = Arc<Vec<Option<Link>>>;
 
 #[derive(Clone, Default)]
 pub struct History {
-    /// The full blocks, by their number.
+    /// The completed blocks of history entries, keyed by block number.
     blocks: OrdMap<u64, Block>,
     last: Block,
     start: u64,
@@ -55,7 +61,7 @@ impl History {
         self.start..self.end
     }
 
-    /// The position of an entry that is in this history.
+    /// Returns the position of `entry`, which must be in this history.
     pub fn position(&self, entry: &Entry) -> u64 {
         self.end - u64::from((self.end as u32).wrapping_sub(entry.number()))
     }
@@ -82,6 +88,10 @@ impl History {
 
     pub fn changes(&self, positions: Range<u64>) -> impl Iterator<Item = &Change> {
         let Range { start, end } = positions;
+        assert!(
+            self.start <= start && start <= end && end <= self.end,
+            "the positions are in the history"
+        );
         let links = (start / BLOCK_LINKS..end.div_ceil(BLOCK_LINKS)).flat_map(move |number| {
             let place = |position: u64| position.saturating_sub(number * BLOCK_LINKS) as usize;
             &self.block(number)[place(start)..place(end).min(BLOCK_LINKS as usize)]
@@ -89,14 +99,14 @@ impl History {
         links.map(|link| &link.as_ref().expect("it is in the history").change)
     }
 
-    /// The write of an entry that is in this history.
+    /// Returns the change that wrote `entry`, which must be in this history.
     pub fn change_of(&self, entry: &Entry) -> &Change {
         let change = &self.link(self.position(entry)).change;
         assert!(change.new.is(entry), "an entry knows its position");
         change
     }
 
-    /// The position of the first change from `revision` on.
+    /// Returns the position of the first change at or after `revision`.
     pub fn position_of(&self, revision: i64) -> u64 {
         let Range { mut start, mut end } = self.positions();
         while start < end {
@@ -109,8 +119,8 @@ impl History {
         start
     }
 
-    /// The counted bytes of all versions that were replaced before `position`. `None`: no change
-    /// before it is left.
+    /// Returns the cumulative quota size of all versions replaced before `position`, or `None` if
+    /// the history retains no earlier change.
     pub fn replaced_bytes(&self, position: u64) -> Option<i64> {
         (position > self.start).then(|| self.link(position - 1).replaced_bytes)
     }
@@ -120,8 +130,10 @@ impl History {
         (self.start..position).contains(&target).then_some(target)
     }
 
-    /// One step from `entry` towards the version that its key had at `revision`, which is earlier.
+    /// Returns an earlier version of `entry`'s key, as one step in the search for its version at
+    /// `revision`. Follows the skip pointer unless that could overshoot.
     pub fn step_back(&self, entry: &Entry, revision: i64) -> Option<&Entry> {
+        assert!(revision < entry.mod_revision(), "the search goes backwards");
         let position = self.position(entry);
         let link = self.link(position);
         assert!(link.change.new.is(entry), "an entry knows its position");
@@ -131,7 +143,7 @@ impl History {
             .or(link.change.old.as_ref())
     }
 
-    /// The shortcut of a new version whose previous one is at `previous`.
+    /// Computes the skip pointer for a new key version whose predecessor is at position `previous`.
     fn jump_behind(&self, previous: u64) -> Jump {
         let to = |target: u64, versions| Jump {
             distance: (self.end - target) as u32,
@@ -146,7 +158,8 @@ impl History {
         both.unwrap_or(to(previous, 1))
     }
 
-    /// Writes before `history_from` are not in the history, or are leaving it.
+    /// Appends a change. Versions older than revision `history_from` are not linked by a skip
+    /// pointer, because they are absent from the history or about to be freed.
     pub fn push(&mut self, change: Change, history_from: i64) {
         assert_eq!(change.new.number(), self.end as u32);
         assert!(self.end - self.start < u64::from(u32::MAX));
@@ -183,5 +196,21 @@ impl History {
     pub fn forget_old(&mut self, position: u64) {
         let link = self.slot(position).as_mut().expect("it is in the history");
         link.change.old = None;
+    }
+
+    /// Panics unless the changes are ordered by revision and link only to versions of their key.
+    pub(super) fn check_invariants(&self) {
+        let changes = self.changes(self.positions());
+        assert!(changes.is_sorted_by_key(|change| change.new.mod_revision()));
+        for position in self.positions() {
+            let Link { change, jump, .. } = self.link(position);
+            assert_eq!(self.position(&change.new), position);
+            let target = self.target(position, *jump);
+            let skipped_to = target.map(|target| &self.link(target).change.new);
+            for earlier in change.old.iter().chain(skipped_to) {
+                assert_eq!(earlier.key(), change.new.key());
+                assert!(earlier.mod_revision() <= change.new.mod_revision());
+            }
+        }
     }
 }

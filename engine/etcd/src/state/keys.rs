@@ -1,13 +1,18 @@
-//! All keys with their versions since the last Compact. A clone shares the memory, so it is a cheap
-//! view for another thread.
+//! The multi-version (MVCC) key-value store.
 //!
-//! Compact only moves a mark, and [`Keys::sweep`] frees the memory later. No outcome, size, hash or
-//! saved byte depends on how far the sweep has come.
+//! A B+ tree holds the latest version of each key, which is a tombstone if the key was deleted. The
+//! history lists all writes since the last compaction, each with the version that it replaced. A
+//! read at a past revision starts in the tree and follows those links backwards. Both structures
+//! are copy-on-write, so a clone is a cheap snapshot for another thread.
+//!
+//! Compaction only advances a marker, and [`Keys::sweep`] frees the memory later. Members sweep at
+//! different speeds, so no command outcome, size, hash or snapshot byte may depend on the progress
+//! of the sweep.
 
-use super::bookmarks::Bookmarks;
+use super::count_cache::CountCache;
 use super::entry::{Entry, Fields};
 use super::history::{Change, History};
-use super::tree::{Met, Then, Tree};
+use super::tree::{Tree, Visited, WalkAction};
 use crate::api::error::{Error, Result};
 use crate::api::interval::Interval;
 use crate::api::messages::KeyValue;
@@ -15,10 +20,10 @@ use imbl::OrdSet;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// A count that takes more steps leaves a bookmark.
+/// The number of steps above which the result of counting a key range is cached.
 const CHEAP_COUNT_STEPS: usize = 256;
 
-/// The keys, groups of keys and versions that an operation may still visit.
+/// A work limit: the number of keys, subtrees and versions that an operation may still visit.
 pub struct Steps(pub usize);
 
 impl Steps {
@@ -29,13 +34,14 @@ impl Steps {
             .ok_or(Error::TOO_MANY_OPS)
     }
 
-    /// Enough for a few scans of so many versions, so a short request cannot take minutes.
+    /// Returns a work limit that allows a few full scans of `versions` key versions, so that a
+    /// small request cannot run for minutes.
     fn for_scans_of(versions: usize) -> Self {
         Self(4 * versions + 1_000_000)
     }
 }
 
-/// Orders live keys by their lease.
+/// A wrapper that orders entries by lease ID and then by key.
 #[derive(Clone)]
 struct Leased(Entry);
 
@@ -59,29 +65,33 @@ impl PartialEq for Leased {
 
 impl Eq for Leased {}
 
-/// What the last Compact has given up.
+/// Bookkeeping for the data that compaction has discarded and that is freed incrementally.
 #[derive(Clone, Default)]
-struct Waste {
-    /// All changes before this position.
+struct Garbage {
+    /// The position of the first retained change in the history. All earlier changes can be freed.
     kept_from: u64,
-    /// The replaced versions at these positions, which are changes of the compacted revision.
+    /// The history positions of the changes at the compaction revision whose previous versions have
+    /// yet to be freed.
     replaced: Range<u64>,
-    /// The counted bytes of all versions that any Compact has given up.
+    /// The cumulative quota size of all versions discarded by compactions.
     bytes: i64,
 }
 
-/// Each version is the latest of its key, or the `old` one of exactly one change.
+/// The multi-version key-value store. Each retained version is either the latest of its key or the
+/// `old` value of exactly one change in the history.
 #[derive(Clone)]
 pub struct Keys {
     latest: Tree,
     history: History,
     leased: OrdSet<Leased>,
-    waste: Waste,
-    bookmarks: Bookmarks,
+    garbage: Garbage,
+    count_cache: CountCache,
     pub revision: i64,
-    /// Reads reach back to here. It is -1 before the first Compact.
+    /// The compaction revision, which is the oldest readable revision, or -1 before the first
+    /// compaction.
     pub compacted: i64,
-    /// The history is whole from here on. An import has no events of its first revision.
+    /// The oldest revision from which all watch events are available. After an import this is
+    /// `compacted + 1`, because the imported revision has no events.
     pub history_from: i64,
     pub bytes: i64,
 }
@@ -108,13 +118,13 @@ impl std::fmt::Debug for Keys {
 
 impl Keys {
     pub fn at(revision: i64, compacted: i64, history_from: i64) -> Self {
-        let (latest, history, leased, waste, bookmarks) = Default::default();
+        let (latest, history, leased, garbage, count_cache) = Default::default();
         Self {
             latest,
             history,
             leased,
-            waste,
-            bookmarks,
+            garbage,
+            count_cache,
             revision,
             compacted,
             history_from,
@@ -130,19 +140,21 @@ impl Keys {
         &self.history
     }
 
-    /// One scan takes no more.
+    /// Returns an upper bound on the number of steps in one full scan of the keys.
     pub fn scan_steps(&self) -> usize {
         let Range { start, end } = self.history.positions();
         self.latest.known() + (end - start) as usize
     }
 
-    /// The limit of an operation. It is too high while the sweep has work.
+    /// Returns the work limit for one operation. The limit is inflated while compacted data has yet
+    /// to be freed.
     pub fn steps_max(&self) -> Steps {
         Steps::for_scans_of(self.scan_steps())
     }
 
-    /// No more than [`Self::steps_max`] will be after the sweep.
-    pub fn sure_steps(&self) -> Steps {
+    /// Returns a conservative work limit, which never exceeds what [`Self::steps_max`] will be once
+    /// all compacted data is freed.
+    pub fn conservative_steps(&self) -> Steps {
         match self.unswept() {
             0 => self.steps_max(),
             _ => Steps::for_scans_of(self.live()),
@@ -153,12 +165,13 @@ impl Keys {
         self.latest.get(key).filter(|entry| entry.is_live())
     }
 
-    /// The keys of now, in their order.
+    /// Returns the latest version of every live key, in key order.
     pub fn all(&self) -> impl Iterator<Item = &Entry> {
         self.latest.entries().filter(|entry| entry.is_live())
     }
 
-    /// The revision that a read means.
+    /// Resolves the revision of a read, where 0 or less means the current one. Fails if it is
+    /// compacted or in the future.
     pub fn readable(&self, revision: i64) -> Result<i64> {
         let revision = if revision > 0 {
             revision
@@ -171,24 +184,35 @@ impl Keys {
             .map(|()| revision)
     }
 
-    /// A walk that ends with the first error.
+    /// Panics if `revision` is compacted or in the future. A revision from a request must pass
+    /// [`Self::readable`] first.
+    fn assert_readable(&self, revision: i64) {
+        assert!(
+            (self.compacted..=self.revision).contains(&revision),
+            "revision {revision} is readable"
+        );
+    }
+
+    /// Traverses a key range with a fallible visitor, stopping at the first error.
     fn walk<'a>(
         &'a self,
         keys: Interval<'_>,
-        mut visit: impl FnMut(Met<'a>) -> Result<Then>,
+        mut visit: impl FnMut(Visited<'a>) -> Result<WalkAction>,
     ) -> Result<()> {
         let mut result = Ok(());
         self.latest.walk(keys, |met| {
             visit(met).unwrap_or_else(|error| {
                 result = Err(error);
-                Then::Stop
+                WalkAction::Stop
             })
         });
         result
     }
 
-    /// Visits the keys of now for a command. Each key and each tombstone that is not compacted
-    /// takes one step, on all members and in all releases.
+    /// Visits the live keys in a range at the current revision, for use by replicated commands.
+    ///
+    /// Each key and each uncompacted tombstone costs exactly one step. This must be identical on
+    /// all members and in all releases.
     pub fn scan_now(
         &self,
         keys: Interval<'_>,
@@ -197,20 +221,21 @@ impl Keys {
     ) -> Result<()> {
         self.walk(keys, |met| {
             match met {
-                Met::Group(group) if group.live == 0 && group.changed < self.compacted => {
-                    return Ok(Then::Skip);
+                Visited::Group(group) if group.live == 0 && group.changed < self.compacted => {
+                    return Ok(WalkAction::Skip);
                 }
-                Met::Key(entry) if !is_waste(entry, self.compacted) => {
+                Visited::Key(entry) if !is_garbage(entry, self.compacted) => {
                     steps.take(1)?;
                     entry.is_live().then(|| visit(entry));
                 }
                 _ => {}
             }
-            Ok(Then::Enter)
+            Ok(WalkAction::Enter)
         })
     }
 
-    /// Visits the keys of a readable revision in their order, while `visit` wants more.
+    /// Visits the keys in a range as of `revision`, in key order, until `visit` returns `false`.
+    /// The revision must not be compacted.
     pub fn scan(
         &self,
         keys: Interval<'_>,
@@ -218,62 +243,71 @@ impl Keys {
         steps: &mut Steps,
         mut visit: impl FnMut(&Entry) -> bool,
     ) -> Result<()> {
+        self.assert_readable(revision);
         self.walk(keys, |met| {
             Ok(match met {
-                Met::Group(group) if group.live == 0 && group.flipped <= revision => {
+                Visited::Group(group) if group.live == 0 && group.flipped <= revision => {
                     steps.take(1)?;
-                    Then::Skip
+                    WalkAction::Skip
                 }
-                Met::Group(_) => Then::Enter,
-                Met::Key(latest) => match self.back_to(latest, revision, steps)? {
-                    Some(entry) if !visit(entry) => Then::Stop,
-                    _ => Then::Enter,
+                Visited::Group(_) => WalkAction::Enter,
+                Visited::Key(latest) => match self.back_to(latest, revision, steps)? {
+                    Some(entry) if !visit(entry) => WalkAction::Stop,
+                    _ => WalkAction::Enter,
                 },
             })
         })
     }
 
-    /// The number of keys at a readable revision.
+    /// Counts the keys in a range as of `revision`, which must not be compacted.
     pub fn count(&self, keys: Interval<'_>, revision: i64, steps: &mut Steps) -> Result<usize> {
-        // A Txn can still change the present revision.
+        self.assert_readable(revision);
+        // Do not cache counts for the current revision, which a running Txn can still change.
         if revision == self.revision || keys.1.is_empty() || !keys.has(keys.0) {
-            return self.count_anew(keys, revision, steps);
+            return self.count_uncached(keys, revision, steps);
         }
-        let (known, before) = (self.bookmarks.take(keys, revision), steps.0);
+        let (known, before) = (self.count_cache.take(keys, revision), steps.0);
         let count = match &known {
             Some(known) if known.key == keys.0 => Ok(known.count),
-            Some(known) => (self.count_anew(Interval(&known.key, keys.0), revision, steps))
+            Some(known) => (self.count_uncached(Interval(&known.key, keys.0), revision, steps))
                 .map(|passed| known.count - passed),
-            None => self.count_anew(keys, revision, steps),
+            None => self.count_uncached(keys, revision, steps),
         };
         match (&count, known) {
-            (Err(_), Some(known)) => self.bookmarks.put_back(known),
+            (Err(_), Some(known)) => self.count_cache.put_back(known),
             (Ok(count), known) if known.is_some() || before - steps.0 > CHEAP_COUNT_STEPS => {
-                self.bookmarks.add(keys, revision, *count);
+                self.count_cache.add(keys, revision, *count);
             }
             _ => {}
         }
         count
     }
 
-    /// It looks at single keys only where some were created or deleted after `revision`.
-    fn count_anew(&self, keys: Interval<'_>, revision: i64, steps: &mut Steps) -> Result<usize> {
+    /// Counts the keys in a range without using the cache. Descends only into subtrees where keys
+    /// were created or deleted after `revision`.
+    fn count_uncached(
+        &self,
+        keys: Interval<'_>,
+        revision: i64,
+        steps: &mut Steps,
+    ) -> Result<usize> {
         let mut count = 0;
         self.walk(keys, |met| {
             steps.take(1)?;
             count += match met {
-                Met::Group(group) if group.flipped > revision => return Ok(Then::Enter),
-                Met::Group(group) => group.live,
-                Met::Key(entry) if entry.mod_revision() <= revision => entry.is_live().into(),
-                Met::Key(entry) if entry.is_live() && entry.create_revision() <= revision => 1,
-                Met::Key(entry) => self.back_to(entry, revision, steps)?.is_some().into(),
+                Visited::Group(group) if group.flipped > revision => return Ok(WalkAction::Enter),
+                Visited::Group(group) => group.live,
+                Visited::Key(entry) if entry.mod_revision() <= revision => entry.is_live().into(),
+                Visited::Key(entry) if entry.is_live() && entry.create_revision() <= revision => 1,
+                Visited::Key(entry) => self.back_to(entry, revision, steps)?.is_some().into(),
             };
-            Ok(Then::Skip)
+            Ok(WalkAction::Skip)
         })?;
         Ok(count)
     }
 
-    /// The live version that the key of `from` had at `revision`.
+    /// Returns the version that `from`'s key had at `revision`, or `None` if the key did not exist
+    /// then.
     fn back_to<'a>(
         &'a self,
         from: &'a Entry,
@@ -289,13 +323,14 @@ impl Keys {
         Ok(entry.filter(|entry| entry.is_live()))
     }
 
-    /// The positions of the changes from `revision` on, which is not before `history_from`.
+    /// Returns the history positions of all changes at or after `revision`, which must be at least
+    /// `history_from`.
     pub fn positions_from(&self, revision: i64) -> Range<u64> {
         self.history.position_of(revision)..self.history.positions().end
     }
 
-    /// The changes of an interval from `revision` on, which is after the last Compact. It finds
-    /// them by their keys, so those of other keys cost nothing.
+    /// Returns the changes to a key range at or after `revision`, which must be above the
+    /// compaction revision. Searches by key, so changes to other keys add no cost.
     pub fn changes_of(
         &self,
         keys: Interval<'_>,
@@ -307,9 +342,9 @@ impl Keys {
         self.walk(keys, |met| {
             steps.take(1)?;
             let mut next = match met {
-                Met::Group(group) if group.changed < revision => return Ok(Then::Skip),
-                Met::Group(_) => None,
-                Met::Key(entry) => Some(entry),
+                Visited::Group(group) if group.changed < revision => return Ok(WalkAction::Skip),
+                Visited::Group(_) => None,
+                Visited::Key(entry) => Some(entry),
             };
             while let Some(entry) = next.filter(|entry| entry.mod_revision() >= revision) {
                 // The result keeps its values in memory, so large ones count more.
@@ -318,13 +353,14 @@ impl Keys {
                 changes.push(change);
                 next = change.old.as_ref();
             }
-            Ok(Then::Enter)
+            Ok(WalkAction::Enter)
         })?;
         changes.sort_by_cached_key(|change| self.history.position(&change.new));
         Ok(changes)
     }
 
-    /// The `prev_kv` of an event: its key one revision earlier.
+    /// Returns the `prev_kv` of a watch event, which is the key's version one revision before the
+    /// change.
     pub fn before(&self, Change { new, old }: &Change) -> Option<Entry> {
         let has_one = new.version() != 1 && new.mod_revision() > self.compacted;
         let old = old.as_ref().filter(|_| has_one)?;
@@ -337,7 +373,7 @@ impl Keys {
         self.of_lease_from(lease, &[])
     }
 
-    /// The keys of a lease from `key` on, in their order.
+    /// Returns the keys attached to `lease` in key order, starting at `key`.
     pub fn of_lease_from<'a>(
         &'a self,
         lease: i64,
@@ -353,19 +389,21 @@ impl Keys {
             .take_while(move |entry| entry.lease() == lease)
     }
 
-    /// All versions. Writing them in this order gives the same keys.
+    /// Returns all retained key versions, in an order that rebuilds the same store when they are
+    /// replayed.
     pub fn versions(&self) -> impl Iterator<Item = &Entry> {
         let end = self.history.positions().end;
-        let latest = (self.latest.entries()).filter(|entry| !is_waste(entry, self.compacted));
-        let replacing = self.history.changes(self.waste.replaced.end..end);
+        let latest = (self.latest.entries()).filter(|entry| !is_garbage(entry, self.compacted));
+        let replacing = self.history.changes(self.garbage.replaced.end..end);
         let early = latest
             .chain(replacing.filter_map(|change| change.old.as_ref()))
             .filter(|entry| entry.mod_revision() < self.history_from);
-        let kept = self.history.changes(self.waste.kept_from..end);
+        let kept = self.history.changes(self.garbage.kept_from..end);
         early.chain(kept.map(|change| &change.new))
     }
 
-    /// Writes the version that `make` derives from the live one, and returns that live one.
+    /// Stores a new version of `key`, and returns the previous live version. `make` builds the new
+    /// entry from the previous live version and the new history position.
     pub fn write(
         &mut self,
         key: &[u8],
@@ -374,7 +412,7 @@ impl Keys {
         let number = self.history.positions().end as u32;
         let (old, new) =
             (self.latest).write(key, |old| make(old.filter(|old| old.is_live()), number));
-        let old = old.filter(|old| !is_waste(old, self.compacted));
+        let old = old.filter(|old| !is_garbage(old, self.compacted));
         let live = old.clone().filter(Entry::is_live);
         if let Some(old) = live.as_ref().filter(|old| old.lease() != 0) {
             self.leased.remove(&Leased(old.clone()));
@@ -390,12 +428,17 @@ impl Keys {
         live
     }
 
-    /// Takes a version from a snapshot or from another store.
+    /// Inserts a key version from a snapshot or another store, preserving its revisions.
     pub fn adopt(&mut self, kv: &KeyValue) {
         self.write(&kv.key, |_, number| Entry::new(kv.into(), number));
     }
 
+    /// Writes a tombstone for `key` at `mod_revision`, which must be the current or next revision.
     pub fn delete(&mut self, key: &[u8], mod_revision: i64) {
+        assert!(
+            (self.revision..=self.revision + 1).contains(&mod_revision),
+            "a delete has the current or the next revision"
+        );
         let tombstone = Fields {
             key,
             mod_revision,
@@ -404,64 +447,67 @@ impl Keys {
         self.write(key, |_, number| Entry::new(tombstone, number));
     }
 
-    /// Gives up all that no read and no watch from `revision` on needs. Its time does not depend on
-    /// how much that is.
+    /// Discards all versions that reads and watches at or after `revision` do not need. The memory
+    /// is freed later, so the cost does not depend on the amount discarded.
     pub fn compact(&mut self, revision: i64) {
         assert!((self.compacted..=self.revision).contains(&revision));
         (self.compacted, self.history_from) = (revision, self.history_from.max(revision));
         let [kept_from, end] = [revision, revision + 1].map(|at| self.history.position_of(at));
-        let bytes = (self.history.replaced_bytes(end)).unwrap_or(self.waste.bytes);
-        self.bytes -= bytes - self.waste.bytes;
-        assert!(self.bytes >= 0 && bytes >= self.waste.bytes);
-        self.waste = Waste {
+        let bytes = (self.history.replaced_bytes(end)).unwrap_or(self.garbage.bytes);
+        self.bytes -= bytes - self.garbage.bytes;
+        assert!(self.bytes >= 0 && bytes >= self.garbage.bytes);
+        self.garbage = Garbage {
             kept_from,
             replaced: kept_from..end,
             bytes,
         };
     }
 
-    /// The changes that the sweep has yet to visit.
+    /// Returns the number of compacted changes whose memory has yet to be freed.
     pub fn unswept(&self) -> u64 {
-        let Range { start, end } = self.waste.replaced;
-        (self.waste.kept_from - self.history.positions().start) + (end - start)
+        let Range { start, end } = self.garbage.replaced;
+        (self.garbage.kept_from - self.history.positions().start) + (end - start)
     }
 
-    /// Frees what Compact has given up, of at most `changes` changes.
+    /// Frees the memory of up to `changes` compacted changes.
     pub fn sweep(&mut self, changes: u64) {
         for _ in 0..changes.min(self.unswept()) {
-            if self.history.positions().start < self.waste.kept_from {
+            if self.history.positions().start < self.garbage.kept_from {
                 let Change { new, .. } = self.history.pop_first();
                 if !new.is_live() && self.latest.get(new.key()).is_some_and(|one| one.is(&new)) {
                     self.latest.remove_tombstone(new.key());
                 }
-            } else if let Some(position) = self.waste.replaced.next() {
+            } else if let Some(position) = self.garbage.replaced.next() {
                 self.history.forget_old(position);
             }
         }
     }
 
-    /// The bytes of all versions that any Compact has given up.
-    pub fn given_up_bytes(&self) -> i64 {
-        self.waste.bytes
+    /// Returns the cumulative quota size of all versions discarded by compactions.
+    pub fn discarded_bytes(&self) -> i64 {
+        self.garbage.bytes
     }
 
-    /// Copies keys from `from` on into new memory, until they have about `bytes`. So the few keys
-    /// that are left on a page of the allocator no longer hold it. Returns where to go on.
+    /// Defragments the heap by reallocating old keys, so that a few survivors do not pin whole
+    /// allocator pages.
+    ///
+    /// Processes about `bytes` bytes starting at key `from`. Returns the key at which to continue,
+    /// or `None` when done.
     pub fn repack(&mut self, from: &[u8], mut bytes: i64) -> Option<Vec<u8>> {
         let (mut old, mut next) = (Vec::new(), None);
         self.latest.walk(Interval(from, &[0]), |met| match met {
-            Met::Group(_) => Then::Enter,
-            Met::Key(entry) if bytes <= 0 => {
+            Visited::Group(_) => WalkAction::Enter,
+            Visited::Key(entry) if bytes <= 0 => {
                 next = Some(entry.key().to_vec());
-                Then::Stop
+                WalkAction::Stop
             }
-            Met::Key(entry) => {
+            Visited::Key(entry) => {
                 bytes -= entry.bytes();
-                // The history points to the others.
+                // Newer entries cannot move, because the history also points to them.
                 if entry.is_live() && entry.mod_revision() < self.history_from {
                     old.push(entry.clone());
                 }
-                Then::Enter
+                WalkAction::Enter
             }
         });
         for entry in old {
@@ -473,9 +519,49 @@ impl Keys {
         }
         next
     }
+
+    /// Panics unless the tree, history, lease index and quota usage agree with each other. Visits
+    /// every version, so it is meant for tests.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) {
+        self.latest.check_invariants();
+        self.history.check_invariants();
+        assert!((-1..=self.revision).contains(&self.compacted));
+        assert!((self.compacted..=self.compacted + 1).contains(&self.history_from));
+
+        let Range { start, end } = self.history.positions();
+        let Garbage {
+            kept_from,
+            replaced,
+            ..
+        } = &self.garbage;
+        assert!([start, *kept_from, replaced.start, replaced.end, end].is_sorted());
+        assert_eq!(*kept_from, self.history.position_of(self.compacted));
+
+        let changes = self.history.changes(replaced.end..end);
+        let superseded = changes.filter_map(|change| change.old.as_ref());
+        let mut bytes = 0;
+        for entry in self.latest.entries().chain(superseded) {
+            assert!(entry.mod_revision() <= self.revision);
+            if entry.mod_revision() >= self.history_from {
+                assert!(self.history.change_of(entry).new.is(entry));
+            }
+            bytes += entry.counted_bytes();
+        }
+        assert_eq!(self.bytes, bytes, "the quota counts each version once");
+
+        let leased = self.all().filter(|entry| entry.lease() != 0);
+        assert_eq!(self.leased.len(), leased.count(), "leased keys are indexed");
+        for Leased(entry) in &self.leased {
+            assert!(
+                entry.lease() != 0 && self.get(entry.key()).is_some_and(|live| live.is(entry)),
+                "the lease index holds only the latest versions of leased keys"
+            );
+        }
+    }
 }
 
-/// Whether it is a tombstone that Compact has given up.
-fn is_waste(entry: &Entry, compacted: i64) -> bool {
+/// Returns whether `entry` is a tombstone that compaction has discarded.
+fn is_garbage(entry: &Entry, compacted: i64) -> bool {
     !entry.is_live() && entry.mod_revision() < compacted
 }

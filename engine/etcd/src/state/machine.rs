@@ -1,4 +1,9 @@
-//! Connects the state to `quorate-engine`.
+//! Implements the `StateMachine` trait of `quorate-engine` for the etcd store.
+//!
+//! The engine calls [`Machine`] to apply committed commands and to save or load snapshots, while
+//! RPC handlers read the same [`State`] under a mutex. Applying a command also updates the member's
+//! watches, lease deadlines and auth tokens under that lock. Requests that only the leader can
+//! answer, such as lease renewals, arrive as a [`Question`] and bypass the log.
 
 use super::deadlines::Deadlines;
 use super::keys::Keys;
@@ -18,19 +23,25 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Calls and commands wait for one such slice of the sweep at most.
+/// The number of compacted changes freed per lock acquisition, which bounds how long calls and
+/// commands are blocked.
 const SWEEP_CHANGES: u64 = 256;
 
 messages! {
-    /// A request to the leader: about a lease, or a sign of life of a member. With `renewals`, its
-    /// response is `Renewed`, and with `lists_members` it is `Listing`.
+    /// A request to the leader that bypasses the log: a lease query or renewal, a member heartbeat,
+    /// or a member list query.
+    ///
+    /// The response is `Renewed` if `renewals` is set, `Listing` if `lists_members` is set, and
+    /// `LeaseResponse` otherwise.
     Question {
         1 lease: int64, 2 renews: bool, 3 member: uint64, 4 renewals: many(int64),
         5 lists_members: bool
     }
-    /// For a member that is about to join. `is_removed` says whether the asking one's id is banned.
+    /// The leader's response to a member list query from a starting member. `is_removed` says
+    /// whether the requester's ID was permanently removed.
     Listing { 10 members: many(MemberInfo), 11 is_removed: bool, 12 cluster_id: uint64 }
-    /// A leader of release 0.3.0 does not know `renewals`, and its response lacks this tag.
+    /// The leader's response to a batch of lease renewals. `ttls` is empty if the leader runs
+    /// release 0.3.0, which does not support batches.
     Renewed { 9 ttls: many(int64) }
 }
 
@@ -39,12 +50,14 @@ pub struct State {
     pub store: Store,
     pub watches: Watches,
     pub sessions: Sessions,
-    /// Only a leader has them.
+    /// The lease expiry times, present only while this member is the leader.
     pub deadlines: Option<Deadlines>,
-    /// The ids of the members before the last recovery, if this process has applied it.
+    /// The IDs of the members before the last restore or forced recovery, if this process has
+    /// applied one.
     pub former_members: Vec<u64>,
-    /// So many keys have made room for those of a snapshot. Only their revisions and their size are
-    /// left, and nothing may read them.
+    /// The number of keys that were freed to make room for a snapshot, or `None` if no snapshot is
+    /// being loaded. While this is set, only the store's revisions and size remain, and keys must
+    /// not be read.
     freed_keys: Option<usize>,
 }
 
@@ -53,17 +66,18 @@ impl State {
         self.freed_keys.is_some()
     }
 
-    /// The number of keys at the store's revision.
+    /// Returns the number of live keys at the store's current revision.
     pub fn live_keys(&self) -> usize {
         self.freed_keys.unwrap_or(self.store.keys.live())
     }
 }
 
-/// The engine and the server share the state. The server holds its lock only for short steps.
+/// A handle to the state shared by the engine and the server. The server must hold its lock only
+/// briefly.
 #[derive(Clone, Default)]
 pub struct Machine {
     state: Arc<Mutex<State>>,
-    is_guarded: Arc<AtomicBool>,
+    is_auth_enabled: Arc<AtomicBool>,
 }
 
 impl Machine {
@@ -71,15 +85,17 @@ impl Machine {
         self.state.lock()
     }
 
-    /// Whether authentication is enabled. It takes no lock, so a write without it needs none.
-    pub fn is_guarded(&self) -> bool {
-        self.is_guarded.load(Ordering::Acquire)
+    /// Returns whether authentication is enabled. This is lock-free, so that proposing a write
+    /// needs no lock while authentication is off.
+    pub fn is_auth_enabled(&self) -> bool {
+        self.is_auth_enabled.load(Ordering::Acquire)
     }
 
-    /// Users or roles may have changed.
+    /// Reacts to a change of the auth state: updates the enabled flag, wakes watch streams to
+    /// recheck permissions, and drops all tokens if authentication is off.
     fn on_auth_changed(&self, state: &mut State) {
         let is_enabled = state.store.auth.is_enabled;
-        self.is_guarded.store(is_enabled, Ordering::Release);
+        self.is_auth_enabled.store(is_enabled, Ordering::Release);
         state.watches.wake_all();
         if !is_enabled {
             state.sessions.clear();
@@ -96,23 +112,24 @@ impl Machine {
             .deadlines
             .take()
             .map(|old| Deadlines::new(old.epoch, state.store.leases.values()));
-        // Freeing the old store needs no lock.
+        // Unlock before freeing the old store.
         drop(state);
     }
 
-    /// Frees the keys, so that those of a snapshot take their memory.
-    fn make_room(&self) {
+    /// Frees the current keys before a snapshot is loaded, so that both are never in memory
+    /// together.
+    fn free_keys(&self) {
         let mut state = self.lock();
         let keys = &mut state.store.keys;
         let mut empty = Keys::at(keys.revision, keys.compacted, keys.history_from);
         empty.bytes = keys.bytes;
         let old = std::mem::replace(keys, empty);
         state.freed_keys = Some(old.live());
-        // Freeing them needs no lock.
+        // Unlock before freeing the old keys.
         drop(state);
     }
 
-    /// Frees a slice of what Compact has given up. Returns whether more is left.
+    /// Frees one batch of compacted data, and returns whether more remains.
     pub fn sweep(&self) -> bool {
         let mut state = self.lock();
         state.store.keys.sweep(SWEEP_CHANGES);
@@ -124,7 +141,8 @@ impl Machine {
 
 impl StateMachine for Machine {
     const NAME: &'static str = "etcd";
-    /// Version 2 has users, the member calls and the alarm CORRUPT.
+    /// The newest supported state version. Version 2 adds authentication, membership changes and
+    /// the CORRUPT alarm.
     const VERSION: u16 = 2;
     const OLDEST_VERSION: Option<u16> = Some(1);
     type Output = Result<Outcome>;
@@ -144,7 +162,8 @@ impl StateMachine for Machine {
         let end = |store: &Store| store.keys.history().positions().end;
         let (known, outcome) = (end(store), store.apply(&command));
         let written = known..end(store);
-        // So the sweep keeps up with the writes, however little time its own task gets.
+        // Sweep one change per write, so that sweeping keeps up even if its background task is
+        // starved.
         store.keys.sweep(written.end - written.start);
         watches.on_changes(&store.keys, written);
         if let Some(deadlines) = deadlines {
@@ -170,7 +189,7 @@ impl StateMachine for Machine {
     }
 
     fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
-        self.make_room();
+        self.free_keys();
         load(snapshot).map(|store| self.replace(store))
     }
 

@@ -1,4 +1,8 @@
-//! Decides whether a caller may do something. Each check is made on the state that it acts on.
+//! Role-based permission checks.
+//!
+//! Each check runs against the same state that the operation acts on. Commands carry their
+//! [`Caller`] through the log and are checked when applied, so a write cannot take effect after its
+//! permission was revoked.
 
 use super::auth::{Auth, ROOT, User};
 use super::keys::Keys;
@@ -10,12 +14,15 @@ use crate::api::schema::messages;
 use bytes::Bytes;
 use std::cell::OnceCell;
 
-/// Each step of a check asks all roles. After so many, one union of them costs less.
+/// The number of per-role lookups after which a permission check merges all of the user's roles
+/// into one range set, which is cheaper from then on.
 const STEPS_BEFORE_UNION: usize = 8;
 
 messages! {
-    /// Who makes a call. Without a name it is nobody. `login_revision` is the auth revision of its
-    /// token, and 0 for the name in a certificate. A member itself may do everything.
+    /// The identity on whose behalf a call is made.
+    ///
+    /// An empty `name` means anonymous. `login_revision` is the auth revision of the token, or 0
+    /// for a client certificate. `is_member` marks internal calls, which may do everything.
     Caller { 1 name: bytes, 2 login_revision: uint64, 3 is_member: bool }
 }
 
@@ -34,12 +41,13 @@ pub enum Access {
     Write,
 }
 
-/// The rights of one caller to keys.
+/// The key permissions of one caller.
 pub enum Rights<'a> {
     All,
-    /// With the union of its roles for each [`Access`], if a check has needed that.
+    /// The permissions of a regular user, with a lazily computed union of the user's roles for each
+    /// [`Access`] type.
     Of(&'a Auth, &'a User, [OnceCell<Spans>; 2]),
-    /// Each check fails so.
+    /// The caller has no permissions, and every key check fails with this error.
     None(Error),
 }
 
@@ -48,7 +56,8 @@ impl Auth {
         !self.is_enabled || caller.is_member
     }
 
-    /// `None`: a certificate has a name that is no user's.
+    /// Looks up the caller's user account. Returns `None` if a client certificate names an unknown
+    /// user, and fails for an anonymous caller or an outdated token.
     pub fn user_of(&self, caller: &Caller) -> Result<Option<&User>> {
         Error::NO_LOGIN.unless(!caller.name.is_empty())?;
         let user = str::from_utf8(&caller.name).ok();
@@ -87,14 +96,15 @@ impl Auth {
 }
 
 impl Rights<'_> {
-    /// An end up to which all keys from `key` on are allowed. `step` counts the calls of one check.
+    /// Returns the end of a permitted key range that contains `key`, or fails if `key` is not
+    /// permitted. `step` is the number of earlier lookups in the same check.
     fn end_from(&self, access: Access, key: &[u8], step: usize) -> Result<&End> {
         let (auth, user, union) = match self {
             Self::All => return Ok(const { &End::Never }),
             Self::Of(auth, user, unions) => (*auth, *user, &unions[access as usize]),
             Self::None(error) => return Err(error.clone()),
         };
-        let roles = user.roles.iter().filter_map(|role| auth.reach(role));
+        let roles = user.roles.iter().filter_map(|role| auth.indexed_role(role));
         let all = roles.map(|role| match access {
             Access::Read => &role.readable,
             Access::Write => &role.writable,
@@ -106,7 +116,7 @@ impl Rights<'_> {
         end.ok_or(Error::DENIED)
     }
 
-    /// The roles together must cover the whole interval.
+    /// Checks that the caller's roles together grant `access` to the whole key range.
     pub fn check_keys(&self, access: Access, keys: Interval<'_>) -> Result<()> {
         let (mut from, mut step) = (keys.0, 0);
         while let End::Before(next) = self.end_from(access, from, step)?
@@ -117,7 +127,8 @@ impl Rights<'_> {
         Ok(())
     }
 
-    /// Checks all keys of a lease. It looks at only one of those that the same permission covers.
+    /// Checks that the caller has `access` to all keys attached to `lease`. Only one key per
+    /// permitted range needs to be examined.
     pub fn check_lease(&self, access: Access, lease: i64, keys: &Keys) -> Result<()> {
         if lease == 0 || matches!(self, Self::All) {
             return Ok(());
@@ -131,7 +142,8 @@ impl Rights<'_> {
         Ok(())
     }
 
-    /// A Txn needs the rights of both its branches, at each depth.
+    /// Checks that the caller may execute `op`. A Txn needs permission for both branches, including
+    /// all nested Txns.
     pub fn check_op(&self, op: Op<'_>, keys: &Keys) -> Result<()> {
         let write = |interval, shows_old: bool| {
             self.check_keys(Access::Write, interval)?;

@@ -1,26 +1,37 @@
-//! The requests of the member calls. The engine alone knows the voters, and `quorate quorum`
-//! can change them too. So the state holds only wishes, and the leader carries them out.
+//! The replicated member list and its pending changes.
+//!
+//! The engine owns the voter set, which `quorate quorum` can also change. The state machine
+//! therefore records only the role requested for a member (its *wish*), and the leader carries out
+//! the change. The list that clients see merges three sources: the names and URLs that members have
+//! announced, the [`Seat`]s created by membership RPCs, and the engine's voters.
+//!
+//! An ID has at most one seat and one announcement. A removed ID has neither, and can never return.
 
 use crate::api::error::{Error, RESOURCE_EXHAUSTED, Result};
 use crate::api::messages::MemberInfo;
 use crate::api::schema::messages;
+use std::collections::BTreeSet;
 
 const SEATS_MAX: usize = 128;
 
-/// The values of [`Seat::wish`]. With 0, nothing is left to do.
+/// The roles that can be requested for a member in [`Seat::wish`]. The value 0 means that no change
+/// is pending.
 pub mod wish {
-    /// Stay in the list without a vote.
+    /// The member should remain listed as a non-voting learner.
     pub const LEARN: i32 = 1;
     pub const VOTE: i32 = 2;
     pub const LEAVE: i32 = 3;
 }
 
 messages! {
-    /// A member that a call has named. Its URLs, if any, replace those that it has announced.
+    /// The requested role and peer URLs of one member, as set by membership RPCs. Non-empty URLs
+    /// override those that the member announced.
     Seat { 1 id: uint64, 2 peer_urls: many(string), 3 wish: int32 }
-    /// `removed` are the ids that may never return.
+    /// The replicated results of membership RPCs. `removed` lists the member IDs that may never
+    /// rejoin.
     Roster { 1 seats: many(Seat), 2 removed: many(uint64) }
-    /// One of the first five fields is set. `settle` ends a wish, unless it has changed meanwhile.
+    /// A replicated membership change, with exactly one of the first five fields set. `settle`
+    /// clears a member's pending role request, unless that request has changed in the meantime.
     RosterChange {
         1 add: one(Seat), 2 set_wish: one(Seat), 3 set_urls: one(Seat), 4 settle: one(Seat),
         5 remove: uint64, 6 learners_max: uint32
@@ -29,6 +40,10 @@ messages! {
 
 impl RosterChange {
     pub fn wish(id: u64, wish: i32) -> Self {
+        assert!(
+            (wish::LEARN..=wish::LEAVE).contains(&wish),
+            "a known role is requested"
+        );
         let seat = Seat {
             id,
             wish,
@@ -50,7 +65,7 @@ impl Roster {
         self.seat(id).map_or(0, |seat| seat.wish)
     }
 
-    /// All members by their ids. One that has never run has no name.
+    /// Returns all members, sorted by ID. A member that has never started has an empty name.
     pub fn list(&self, announced: &[MemberInfo], voters: &[u64]) -> Vec<MemberInfo> {
         let ids = self.seats.iter().map(|seat| &seat.id).chain(voters);
         let nameless = ids.map(|&id| MemberInfo {
@@ -85,6 +100,10 @@ impl Roster {
             let learners = self.seats.iter().filter(|seat| seat.wish == wish::LEARN);
             let has_room = learners.count() < change.learners_max as usize;
             Error::TOO_MANY_LEARNERS.unless(new.wish != wish::LEARN || has_room)?;
+            assert!(
+                self.seat(new.id).is_none(),
+                "an addition overwrites no seat"
+            );
             self.seat_for(new.id)?.clone_from(new);
         } else if let Some(new) = &change.set_wish {
             Error::NO_MEMBER
@@ -106,7 +125,8 @@ impl Roster {
         Ok(())
     }
 
-    /// A member tells its name and URLs. One whose flags have moved it is listed at its new URL.
+    /// Records the name and URLs that a member has announced. If its flags have changed its peer
+    /// URL, the new URL replaces any set by a membership RPC.
     pub fn announce(
         &mut self,
         new: &MemberInfo,
@@ -127,7 +147,8 @@ impl Roster {
         announced.push(new.clone());
     }
 
-    /// A member that is no voter has been silent. It stays if a call wants something of it.
+    /// Drops an unresponsive non-voter from the member list, unless a membership RPC has requested
+    /// a role for it.
     pub fn forget(&mut self, id: u64, announced: &mut Vec<MemberInfo>) {
         if self.wish_of(id) == 0 {
             self.seats.retain(|seat| seat.id != id);
@@ -147,6 +168,25 @@ impl Roster {
         }
         let seat = self.seats.iter_mut().find(|seat| seat.id == id);
         Ok(seat.expect("it was just added"))
+    }
+
+    /// Panics unless each ID has at most one seat and one announcement, and removed IDs have
+    /// neither.
+    pub(super) fn check_invariants(&self, announced: &[MemberInfo]) {
+        let seated = BTreeSet::from_iter(self.seats.iter().map(|seat| seat.id));
+        let started = BTreeSet::from_iter(announced.iter().map(|member| member.id));
+        let removed = BTreeSet::from_iter(self.removed.iter().copied());
+        assert_eq!(seated.len(), self.seats.len(), "seats are unique");
+        assert_eq!(started.len(), announced.len(), "announcements are unique");
+        assert_eq!(removed.len(), self.removed.len(), "removed IDs are unique");
+        assert!(
+            removed.is_disjoint(&seated) && removed.is_disjoint(&started),
+            "a removed member never returns"
+        );
+        assert!(self.seats.len() <= SEATS_MAX);
+        for seat in &self.seats {
+            assert!((0..=wish::LEAVE).contains(&seat.wish));
+        }
     }
 }
 

@@ -1,4 +1,9 @@
-//! The replicated state, and the commands of the log. No command makes it fail.
+//! The replicated store, and the log commands that change it.
+//!
+//! [`Store::apply`] must give the same result on every member, so it depends only on the store and
+//! the [`Command`]. Anything else that matters, such as the proposer's quota and the caller's
+//! identity, travels inside the command. Commands originate from clients: an invalid one yields an
+//! error for its caller, and must never stop the state machine.
 
 use super::auth::{Auth, AuthChange};
 use super::entry::ITEM_BYTES;
@@ -17,21 +22,27 @@ use imbl::OrdMap;
 
 pub const TTL_MIN: i64 = 2;
 const TTL_MAX: i64 = 9_000_000_000;
-/// The write that reaches the quota may pass it by this much.
+/// The number of bytes by which the last accepted write may exceed the storage quota.
 const OVERSHOOT_BYTES: i64 = 16 << 20;
 const ALARMS_MAX: usize = 64;
-/// Revisions that a restore leaves out if its offset does not follow the clock.
+/// The number of revisions that a restore skips when the new revision cannot be derived from the
+/// wall clock.
 const RESTORE_BUMP: i64 = 1_000_000_000;
-/// Offsets from here on follow the clock, with four million for each second.
+/// The lowest log offset that a restore derives from the wall clock. Such offsets advance by four
+/// million per second.
 const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
-/// So a second has 250,000 revisions. They have 14 digits until 2038, as many as Lua's JSON keeps.
+/// The divisor that converts a clock-derived log offset to a revision after a restore.
+///
+/// It gives 250,000 revisions per second, which stay within 14 digits, the precision of Lua's JSON
+/// encoder, until 2038.
 const OFFSETS_PER_REVISION: i64 = 16;
-/// A backup that is ahead of the clock rises by up to so much: the revisions of 11 days.
+/// The maximum additional revision bump when a restored backup is already ahead of the
+/// clock-derived revision. It corresponds to about 11 days.
 const AHEAD_PERIOD: i64 = 250_000_000_000;
 
 messages! {
-    /// The value of a record: one request, and the proposer's quota. Tags 4 to 10 are those of
-    /// etcd's own log.
+    /// The payload of a log record: one request, plus the proposer's storage quota and the caller.
+    /// Tags 4 to 10 match etcd's own log format.
     Command {
         4 put: one(PutRequest), 5 delete: boxed(DeleteRequest), 6 txn: boxed(TxnRequest),
         7 compact: one(Revision), 8 grant: one(GrantRequest), 9 revoke: one(LeaseId),
@@ -39,12 +50,16 @@ messages! {
         17 announce: boxed(Announcement), 18 forget_member: uint64, 19 caller: one(Caller),
         20 auth: boxed(AuthChange), 21 login: boxed(Login), 22 roster: boxed(RosterChange)
     }
-    /// The first announcement gives the cluster its id. With `follows_update`, the peer URL is that
-    /// of an earlier MemberUpdate, and not the operator's choice.
+    /// A command in which a member publishes its name and URLs. The first announcement also sets
+    /// the cluster ID.
+    ///
+    /// `follows_update` means that the peer URL comes from an earlier MemberUpdate instead of the
+    /// flags.
     Announcement { 1 member: one(MemberInfo), 2 cluster_id: uint64, 3 follows_update: bool }
-    /// `serial` tells it from a later lease with the same id.
+    /// A granted lease. `serial` distinguishes it from a later lease that reuses the ID.
     Lease { 1 id: int64, 2 ttl: int64, 3 serial: uint64 }
-    /// `earlier_terms` are those before a restore or an import. `bump` is for the next restore.
+    /// Replicated cluster metadata. `earlier_terms` is the Raft term reached before a restore or
+    /// import, and `bump` is the amount by which the next restore raises the revision.
     Cluster {
         1 id: uint64, 2 members: many(MemberInfo), 3 alarms: many(Alarm), 4 grants: uint64,
         5 earlier_terms: uint64, 6 bump: one(int64)
@@ -52,7 +67,7 @@ messages! {
 }
 
 impl Command {
-    /// The command that `fill` makes of an empty one.
+    /// Creates an empty command and lets `fill` set its fields.
     pub fn with(fill: impl FnOnce(&mut Self)) -> Self {
         let mut command = Self::default();
         fill(&mut command);
@@ -65,7 +80,8 @@ impl Command {
             .or(self.txn.as_deref().map(Op::Txn))
     }
 
-    /// The version of the state that it needs. Release 0.3 would take a later one for a success.
+    /// Returns the lowest state version that supports this command. Release 0.3 would ignore a
+    /// newer command and report success.
     pub fn version(&self) -> u16 {
         let freezes = (self.alarm.as_ref())
             .is_some_and(|one| one.alarm == alarm::CORRUPT && one.action == action::ACTIVATE);
@@ -75,12 +91,12 @@ impl Command {
         }
     }
 
-    /// Whether it can change keys or leases.
+    /// Returns whether the command can modify keys or leases.
     fn writes(&self) -> bool {
         self.op().is_some() || self.compact.is_some() || self.leases().next().is_some()
     }
 
-    /// The leases that it may begin or end.
+    /// Returns the IDs of the leases that the command may grant, revoke or expire.
     pub fn leases(&self) -> impl Iterator<Item = i64> {
         let expired = self.expire.iter().map(|lease| lease.id);
         expired
@@ -89,29 +105,31 @@ impl Command {
     }
 }
 
+/// The state that is replicated on all members and saved in snapshots.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Store {
     pub keys: Keys,
     pub leases: OrdMap<i64, Lease>,
     pub cluster: Cluster,
-    /// Version 1 has neither of these two.
+    /// The users and roles. Like `roster`, this is always empty at state version 1.
     pub auth: Auth,
     pub roster: Roster,
 }
 
 impl Store {
-    /// The size that counts against the quota.
+    /// Returns the size of the store as charged against the storage quota.
     pub fn bytes(&self) -> i64 {
         self.keys.bytes + self.leases.len() as i64 * ITEM_BYTES
     }
 
-    /// The alarm CORRUPT stops all changes of keys and leases.
+    /// Returns whether the CORRUPT alarm is active, which blocks all changes to keys and leases.
     pub fn is_frozen(&self) -> bool {
         (self.cluster.alarms.iter()).any(|one| one.alarm == alarm::CORRUPT)
     }
 
-    /// Whether the caller of a command may give it now. No client can give the other commands.
-    fn check_rights(&self, command: &Command) -> Result<()> {
+    /// Checks that the command's caller is currently permitted to execute it. Internal commands
+    /// always pass, because clients cannot submit them.
+    fn check_permissions(&self, command: &Command) -> Result<()> {
         let (auth, nobody) = (&self.auth, Caller::default());
         let caller = command.caller.as_ref().unwrap_or(&nobody);
         if let Some(op) = command.op() {
@@ -134,19 +152,19 @@ impl Store {
 
     pub fn apply(&mut self, command: &Command) -> Result<Outcome> {
         if self.auth.is_enabled {
-            self.check_rights(command)?;
+            self.check_permissions(command)?;
         }
         Error::FROZEN.unless(!self.is_frozen() || !command.writes())?;
         if let Some(op) = command.op() {
             let mut plan = self.plan(op)?;
-            self.check_room(plan.growth, command.quota)?;
+            self.check_quota(plan.growth, command.quota)?;
             return Ok(plan.run(op, &mut self.keys));
         } else if let Some(Revision { revision }) = command.compact {
             Error::COMPACTED.unless(revision > self.keys.compacted)?;
             Error::FUTURE.unless(revision <= self.keys.revision)?;
             self.keys.compact(revision);
         } else if let Some(grant) = &command.grant {
-            self.check_room(ITEM_BYTES, command.quota)?;
+            self.check_quota(ITEM_BYTES, command.quota)?;
             self.grant(grant.id, grant.ttl)?;
         } else if let Some(lease) = &command.revoke {
             self.revoke(lease.id)?;
@@ -176,12 +194,15 @@ impl Store {
         })
     }
 
-    /// The limit of a plan follows the size of the swept store. Only a plan of millions of steps
-    /// needs it exactly, and that one finishes the sweep.
+    /// Plans `op` under a work limit that is the same on all members.
+    ///
+    /// The exact limit depends on the store's size after all compacted data is freed. A lower bound
+    /// is tried first, and only an operation that exceeds it (over a million steps) forces that
+    /// cleanup.
     fn plan(&mut self, op: Op<'_>) -> Result<Plan> {
         loop {
             let has_lease = |id| self.leases.contains_key(&id);
-            match Plan::of(op, &self.keys, self.keys.sure_steps(), &has_lease) {
+            match Plan::of(op, &self.keys, self.keys.conservative_steps(), &has_lease) {
                 Err(error) if error == Error::TOO_MANY_OPS && self.keys.unswept() > 0 => {
                     self.keys.sweep(u64::MAX);
                 }
@@ -200,8 +221,12 @@ impl Store {
         Ok(())
     }
 
-    /// The log continues at `offset`. Clients may have seen later revisions, so they must list
-    /// again. Revisions rise slower than those of the clock, so no later restore repeats one.
+    /// Adjusts the store after a restore in which the log resumes at `offset`, and clears the
+    /// members and alarms.
+    ///
+    /// Clients may have seen later revisions, so by default the revision is raised and compacted,
+    /// which makes them list again. The new revision is derived from the clock, which outpaces real
+    /// writes, so a later restore never reuses a revision.
     pub fn on_restored(&mut self, offset: i64) {
         let saved = self.keys.revision;
         let by_clock = (offset - FIRST_CLOCK_OFFSET) / OFFSETS_PER_REVISION;
@@ -219,7 +244,7 @@ impl Store {
         self.roster = Roster::default();
     }
 
-    fn check_room(&self, growth: i64, quota: i64) -> Result<()> {
+    fn check_quota(&self, growth: i64, quota: i64) -> Result<()> {
         let fits = self.bytes() + (growth - OVERSHOOT_BYTES).max(0) < quota;
         Error::NO_SPACE.unless(growth == 0 || fits && self.cluster.alarms.is_empty())
     }
@@ -257,6 +282,29 @@ impl Store {
         if let Some(member) = &announcement.member {
             let announced = &mut self.cluster.members;
             (self.roster).announce(member, announcement.follows_update, announced);
+        }
+    }
+
+    /// Panics if the keys, leases, users or member list are inconsistent.
+    ///
+    /// Every command preserves these invariants. The check is only for tests, because it visits the
+    /// whole store, and because an imported file need not satisfy all of them.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) {
+        self.keys.check_invariants();
+        self.auth.check_invariants();
+        self.roster.check_invariants(&self.cluster.members);
+        assert!(self.cluster.alarms.len() <= ALARMS_MAX);
+        for (&id, lease) in &self.leases {
+            assert!(id != 0 && id == lease.id);
+            assert!((TTL_MIN..=TTL_MAX).contains(&lease.ttl));
+            assert!((1..=self.cluster.grants).contains(&lease.serial));
+        }
+        for entry in self.keys.all() {
+            assert!(
+                entry.lease() == 0 || self.leases.contains_key(&entry.lease()),
+                "no key outlives its lease"
+            );
         }
     }
 }

@@ -1,22 +1,25 @@
-//! The latest version of each key, in a B+ tree. A clone shares the nodes until one is changed.
+//! A copy-on-write B+ tree that holds the latest version of each key.
 //!
-//! Each subtree has a summary, so that a count or a search for changes can pass over it.
+//! Each subtree has a [`Summary`], so that counting keys or searching for changes can skip it
+//! without visiting its leaves. The summary's key count is exact, while its revisions are upper
+//! bounds. Deleting a key stores a tombstone, which is removed only after compaction. Clones share
+//! nodes until they are modified.
 
 use super::entry::Entry;
 use crate::api::interval::Interval;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
-/// The most items of a node.
+/// The maximum number of entries or children in a tree node.
 const WIDTH: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Summary {
-    /// The keys that are not deleted.
+    /// The number of keys in the subtree, excluding tombstones.
     pub live: usize,
-    /// No key was created or deleted after this revision.
+    /// An upper bound on the last revision at which a key in the subtree was created or deleted.
     pub flipped: i64,
-    /// No key was written after this revision.
+    /// An upper bound on the last revision at which a key in the subtree was written.
     pub changed: i64,
 }
 
@@ -42,18 +45,18 @@ impl Summary {
     }
 }
 
-/// What a walk meets.
+/// An item passed to the visitor during a tree traversal.
 #[derive(Clone, Copy)]
-pub enum Met<'a> {
-    /// A subtree whose keys all lie in the interval.
+pub enum Visited<'a> {
+    /// The summary of a subtree that lies entirely within the traversed key range.
     Group(Summary),
     Key(&'a Entry),
 }
 
-/// How a walk goes on.
+/// The visitor's decision on how a tree traversal continues.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Then {
-    /// With the items of this group, or with the next key.
+pub enum WalkAction {
+    /// Descend into the current subtree, or continue with the next key.
     Enter,
     Skip,
     Stop,
@@ -67,8 +70,8 @@ enum Node {
 
 #[derive(Clone)]
 struct Subtree {
-    /// Its keys are at least this one, and those of the subtree before are less. A search ignores
-    /// it in the first subtree of a node.
+    /// The separator key: an inclusive lower bound for this subtree, and an exclusive upper bound
+    /// for its left sibling. Ignored for the first child of a node.
     floor: Arc<[u8]>,
     summary: Summary,
     node: Arc<Node>,
@@ -78,18 +81,18 @@ fn place_in(entries: &[Entry], key: &[u8]) -> Result<usize, usize> {
     entries.binary_search_by(|entry| entry.key().cmp(key))
 }
 
-fn way_to(subtrees: &[Subtree], key: &[u8]) -> usize {
+fn child_index(subtrees: &[Subtree], key: &[u8]) -> usize {
     subtrees[1..].partition_point(|subtree| *subtree.floor <= *key)
 }
 
-/// Inserts `item`. Returns the upper part if `items` had no room for it.
+/// Inserts `item` at index `at`. If the node is full, splits it and returns the upper part.
 fn insert<T>(items: &mut Vec<T>, at: usize, item: T) -> Option<Vec<T>> {
     if items.len() < WIDTH {
         items.reserve_exact(WIDTH - items.len());
         items.insert(at, item);
         return None;
     }
-    // Keys that arrive in their order leave the nodes nearly full.
+    // Split unevenly on append, so that sequential inserts leave the nodes nearly full.
     let cut = if at == WIDTH { WIDTH - 2 } else { WIDTH / 2 };
     let mut upper = Vec::with_capacity(WIDTH);
     upper.extend(items.drain(cut..));
@@ -123,32 +126,33 @@ impl Node {
         }
     }
 
-    /// `from` and `to` are `None` where this node does not reach beyond the interval.
+    /// Traverses this node's keys from `from` up to `to`, and returns `None` if the visitor stops
+    /// early. A bound is `None` if the node lies entirely within it.
     fn walk<'a>(
         &'a self,
         (from, to): (Option<&[u8]>, Option<&[u8]>),
-        visit: &mut impl FnMut(Met<'a>) -> Then,
+        visit: &mut impl FnMut(Visited<'a>) -> WalkAction,
     ) -> Option<()> {
         match self {
             Self::Leaf(entries) => {
                 let place = |key| place_in(entries, key).unwrap_or_else(|gap| gap);
                 for entry in &entries[from.map_or(0, place)..to.map_or(entries.len(), place)] {
-                    (visit(Met::Key(entry)) != Then::Stop).then_some(())?;
+                    (visit(Visited::Key(entry)) != WalkAction::Stop).then_some(())?;
                 }
             }
             Self::Inner(subtrees) => {
-                let way = |key| way_to(subtrees, key);
+                let way = |key| child_index(subtrees, key);
                 let (first, last) = (from.map_or(0, way), to.map_or(subtrees.len() - 1, way));
                 for (at, subtree) in (first..).zip(&subtrees[first..=last]) {
                     let edges = (from.filter(|_| at == first), to.filter(|_| at == last));
                     let then = match edges {
-                        (None, None) => visit(Met::Group(subtree.summary)),
-                        _ => Then::Enter,
+                        (None, None) => visit(Visited::Group(subtree.summary)),
+                        _ => WalkAction::Enter,
                     };
                     match then {
-                        Then::Enter => subtree.node.walk(edges, visit)?,
-                        Then::Skip => {}
-                        Then::Stop => return None,
+                        WalkAction::Enter => subtree.node.walk(edges, visit)?,
+                        WalkAction::Skip => {}
+                        WalkAction::Stop => return None,
                     }
                 }
             }
@@ -157,7 +161,7 @@ impl Node {
     }
 }
 
-/// The entry that a write has replaced, and the one that it has stored.
+/// The result of a tree write: the replaced entry, if any, and the new entry.
 pub type Written = (Option<Entry>, Entry);
 
 impl Subtree {
@@ -173,7 +177,8 @@ impl Subtree {
         }
     }
 
-    /// Also returns the upper part, if this subtree has split.
+    /// Inserts or replaces the entry for `key`. Also returns the new right sibling if this subtree
+    /// was split.
     fn write(
         &mut self,
         key: &[u8],
@@ -193,7 +198,7 @@ impl Subtree {
                 }
             },
             Node::Inner(subtrees) => {
-                let at = way_to(subtrees, key);
+                let at = child_index(subtrees, key);
                 let (written, split) = subtrees[at].write(key, make);
                 let upper = split.and_then(|split| insert(subtrees, at + 1, split));
                 (written, upper.map(Node::Inner))
@@ -208,7 +213,8 @@ impl Subtree {
         ((old, new), upper.map(Self::of))
     }
 
-    /// No summary changes: a tombstone is not live, and the revisions are upper bounds.
+    /// Removes the tombstone for `key`. Subtree summaries stay valid, because they do not count
+    /// tombstones and their revisions are upper bounds.
     fn remove_tombstone(&mut self, key: &[u8]) {
         match Arc::make_mut(&mut self.node) {
             Node::Leaf(entries) => {
@@ -216,7 +222,7 @@ impl Subtree {
                 assert!(!removed.is_live(), "only a tombstone leaves the tree");
             }
             Node::Inner(subtrees) => {
-                let at = way_to(subtrees, key);
+                let at = child_index(subtrees, key);
                 subtrees[at].remove_tombstone(key);
                 if subtrees[at].node.len() == 0 {
                     subtrees.remove(at);
@@ -227,9 +233,35 @@ impl Subtree {
             }
         }
     }
+
+    /// Checks the node sizes, separator keys and summaries, and returns the subtree's height.
+    fn check_invariants(&self) -> usize {
+        assert!(self.node.len() <= WIDTH, "no node is overfull");
+        let actual = self.node.summary();
+        assert_eq!(self.summary.live, actual.live, "key counts are exact");
+        assert!(
+            self.summary.flipped >= actual.flipped && self.summary.changed >= actual.changed,
+            "a summary's revisions are upper bounds"
+        );
+        let Node::Inner(children) = &*self.node else {
+            return 0;
+        };
+        let height = children[0].check_invariants();
+        for (left, right) in children.iter().zip(&children[1..]) {
+            assert_eq!(right.check_invariants(), height, "the tree is balanced");
+            let below = left.node.entries().last().expect("no child is empty");
+            let above = right.node.entries().next().expect("no child is empty");
+            assert!(
+                *below.key() < *right.floor && *right.floor <= *above.key(),
+                "a separator key lies between its two subtrees"
+            );
+        }
+        height + 1
+    }
 }
 
-/// Moves the items of the subtree at `upper` into the one before it, if they fit easily.
+/// Merges the subtree at index `upper` into its left sibling, if together they fill at most three
+/// quarters of a node.
 fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
     let pair = subtrees.get(upper.saturating_sub(1)..=upper);
     if !matches!(pair, Some([one, other]) if one.node.len() + other.node.len() <= WIDTH * 3 / 4) {
@@ -266,7 +298,7 @@ impl Default for Tree {
 }
 
 impl Tree {
-    /// The keys and the tombstones.
+    /// Returns the number of entries in the tree, including tombstones.
     pub fn known(&self) -> usize {
         self.known
     }
@@ -280,7 +312,7 @@ impl Tree {
         loop {
             match node {
                 Node::Leaf(entries) => return place_in(entries, key).ok().map(|at| &entries[at]),
-                Node::Inner(subtrees) => node = &subtrees[way_to(subtrees, key)].node,
+                Node::Inner(subtrees) => node = &subtrees[child_index(subtrees, key)].node,
             }
         }
     }
@@ -289,18 +321,27 @@ impl Tree {
         self.root.node.entries()
     }
 
-    /// Visits an interval in the order of its keys.
-    pub fn walk<'a>(&'a self, keys: Interval<'_>, mut visit: impl FnMut(Met<'a>) -> Then) {
+    /// Traverses a key range in key order.
+    pub fn walk<'a>(
+        &'a self,
+        keys: Interval<'_>,
+        mut visit: impl FnMut(Visited<'a>) -> WalkAction,
+    ) {
         match keys.end_bound() {
-            Bound::Included(key) => _ = self.get(key).map(|entry| visit(Met::Key(entry))),
+            Bound::Included(key) => _ = self.get(key).map(|entry| visit(Visited::Key(entry))),
             Bound::Excluded(end) => _ = self.root.node.walk((Some(keys.0), Some(end)), &mut visit),
             Bound::Unbounded => _ = self.root.node.walk((Some(keys.0), None), &mut visit),
         }
     }
 
-    /// Stores the entry that `make` derives from the present one of `key`.
+    /// Inserts or replaces the entry for `key`. `make` builds the new entry from the existing one,
+    /// if any.
     pub fn write(&mut self, key: &[u8], make: impl FnOnce(Option<&Entry>) -> Entry) -> Written {
         let (written, upper) = self.root.write(key, make);
+        assert!(
+            written.1.key() == key,
+            "an entry is stored under its own key"
+        );
         if let Some(upper) = upper {
             self.root = Subtree::of(Node::Inner(vec![self.root.clone(), upper]));
         }
@@ -316,5 +357,16 @@ impl Tree {
         {
             self.root = only.clone();
         }
+    }
+
+    /// Panics unless the tree is sorted and balanced, and its summaries match its entries.
+    pub(super) fn check_invariants(&self) {
+        self.root.check_invariants();
+        assert_eq!(self.entries().count(), self.known);
+        let keys = self.entries().map(Entry::key);
+        assert!(
+            keys.is_sorted_by(|a, b| a < b),
+            "keys are sorted and unique"
+        );
     }
 }

@@ -1,5 +1,9 @@
-//! Carries an operation out. A plan first decides all compares and finds all errors, so that a
-//! failed Txn writes nothing.
+//! Executes key-value operations atomically, in two phases.
+//!
+//! [`Plan::of`] evaluates all compares and detects all errors without changing the store, so a
+//! failed Txn writes nothing. [`Plan::run`] then executes the chosen branches and cannot fail. All
+//! writes of one operation share a revision. A large Range is deferred with a snapshot of the keys,
+//! so that it does not block the state machine.
 
 use super::entry::{Entry, Fields, ITEM_BYTES};
 use super::keys::{Keys, Steps};
@@ -9,10 +13,11 @@ use crate::api::interval::Interval;
 use crate::api::messages::{Compare, Op, RangeRequest, RequestOp, TxnRequest, result, target};
 use std::collections::VecDeque;
 
-/// Longer reads leave the state's lock, and go on in a view.
+/// The work limit for reads under the state lock. Longer reads are deferred and run on a snapshot
+/// of the keys.
 const QUICK_STEPS: usize = 512;
 
-/// The result of an operation, and the revision after it.
+/// The result of an operation, and the store's revision after it.
 #[derive(Debug, PartialEq)]
 pub struct Outcome {
     pub revision: i64,
@@ -23,7 +28,8 @@ pub struct Outcome {
 pub enum Effect {
     None,
     Range(Found),
-    /// A long Range. Only the member that responds carries it out.
+    /// A large Range that has not run yet, with a snapshot of the keys. Only the member that
+    /// responds to the client executes it.
     Deferred(Box<(Keys, RangeRequest)>),
     Put(Option<Entry>),
     Delete(i64, Vec<Entry>),
@@ -31,13 +37,13 @@ pub enum Effect {
 }
 
 pub struct Plan {
-    /// Whether each Txn succeeds, in the order of the run.
+    /// Whether the compares of each Txn succeeded, including nested Txns, in execution order.
     branches: VecDeque<bool>,
     steps: Steps,
-    /// The revision of the writes.
+    /// The revision assigned to all writes of the operation.
     revision: i64,
     puts: usize,
-    /// The bytes of its puts.
+    /// The number of bytes that the operation's puts need from the storage quota.
     pub growth: i64,
 }
 
@@ -96,7 +102,7 @@ impl Plan {
     fn add(&mut self, op: Op<'_>, keys: &Keys, has_lease: &impl Fn(i64) -> bool) -> Result<()> {
         match op {
             Op::Range(range) => {
-                // Inside a Txn, etcd takes a negative revision as an old one.
+                // Inside a Txn, etcd treats a negative revision as a past one.
                 Error::COMPACTED.unless(range.revision == 0 || range.revision >= keys.compacted)?;
                 keys.readable(range.revision).map(drop)
             }
@@ -111,7 +117,7 @@ impl Plan {
             }
             Op::Delete(delete) if delete.range_end.is_empty() => Ok(()),
             Op::Delete(delete) => {
-                // It may also pass each key that this Txn has put.
+                // The delete may also visit each key that this Txn has put.
                 self.steps.take(self.puts)?;
                 keys.scan_now(
                     Interval(&delete.key, &delete.range_end),
@@ -134,7 +140,12 @@ impl Plan {
         }
     }
 
+    /// Executes `op`. Both `op` and `keys` must be those that the plan was made for.
     pub fn run(&mut self, op: Op<'_>, keys: &mut Keys) -> Outcome {
+        assert!(
+            (self.revision - 1..=self.revision).contains(&keys.revision),
+            "a plan runs at the revision that it was made for"
+        );
         let effect = match op {
             Op::Range(range) => find(keys, range, &mut self.steps).map_or_else(
                 |_| Effect::Deferred(Box::new((keys.clone(), range.clone()))),
@@ -189,18 +200,20 @@ impl Plan {
     }
 }
 
-/// Carries out an operation that writes nothing.
+/// Executes a read-only operation.
 pub fn read(op: Op<'_>, keys: &mut Keys) -> Result<Outcome> {
     Ok(Plan::of(op, keys, keys.steps_max(), &|_| false)?.run(op, keys))
 }
 
 impl Outcome {
-    /// Whether its response takes too long for a thread that serves connections.
+    /// Returns whether building the response would take too long for a thread that serves
+    /// connections.
     pub fn is_long(&self) -> bool {
         self.keys() > QUICK_STEPS
     }
 
-    /// The keys of its response. With a deferred Range it is an upper bound.
+    /// Returns the number of items in the response. This is an upper bound if it includes a
+    /// deferred Range.
     pub fn keys(&self) -> usize {
         match &self.effect {
             Effect::Range(Found { entries, .. }) | Effect::Delete(_, entries) => entries.len(),
@@ -212,7 +225,8 @@ impl Outcome {
         }
     }
 
-    /// Carries the deferred Ranges out. They share the steps of the first.
+    /// Executes all deferred Ranges under one shared work limit. If `steps` is `None`, the first
+    /// Range sets the default limit.
     pub fn complete(&mut self, steps: &mut Option<Steps>) -> Result<()> {
         match &mut self.effect {
             Effect::Deferred(deferred) => {

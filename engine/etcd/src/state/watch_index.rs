@@ -1,37 +1,40 @@
-//! Finds the watches of a key, without a visit to those of other keys.
+//! An index that finds the watches on a key without scanning unrelated watches.
 //!
-//! Each interval is listed under the bytes with which all its keys begin. One that is neither a
-//! single key nor a whole prefix also has a *middle*. Among the intervals with the same middle,
-//! only the starts matter for a key before it, and only the ends for any other key.
+//! Each watched range is stored under the prefix that all of its keys share. A range that is
+//! neither a single key nor a whole prefix also has a *middle*, a pivot key between its start and
+//! end, as in a centered interval tree. Among ranges with the same middle, a key below the middle
+//! needs to be compared only with the starts, and any other key only with the ends.
 
 use crate::api::interval::Interval;
 use bytes::Bytes;
 use foldhash::HashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Intervals that share more bytes are not told apart.
+/// The maximum indexed prefix length. The index does not distinguish ranges that share a longer
+/// prefix.
 const PREFIX_BYTES_MAX: usize = 256;
 
-/// The number of a stream, and the id of a watch in it.
+/// A member-wide identifier of a watch: its stream number and its watch ID within that stream.
 pub type Name = (u64, i64);
 
-/// The intervals with one middle.
+/// The watched key ranges that share a pivot key, sorted both by start and by end.
 #[derive(Default)]
-struct Around {
+struct PivotGroup {
     starts: BTreeSet<(Bytes, Name)>,
     ends: BTreeSet<(Bytes, Name)>,
 }
 
-/// The intervals with one prefix.
+/// The watches whose key ranges have the same common prefix.
 #[derive(Default)]
 struct Bucket {
     whole: BTreeSet<Name>,
     single: BTreeSet<Name>,
-    /// By their middle, which is the prefix and one byte. Intervals without an end have none.
-    parts: BTreeMap<Option<Bytes>, Around>,
+    /// The ranges that cover only part of the prefix, grouped by pivot key (the prefix plus one
+    /// byte). Unbounded ranges are stored under `None`.
+    parts: BTreeMap<Option<Bytes>, PivotGroup>,
 }
 
-/// The buckets by the length of their prefix.
+/// An index from keys to watches, organized by prefix length and then by prefix.
 #[derive(Default)]
 pub struct Index(BTreeMap<usize, HashMap<Box<[u8]>, Bucket>>);
 
@@ -72,7 +75,8 @@ impl Index {
         self.0.is_empty()
     }
 
-    /// Adds or removes a watch, whose interval is not empty.
+    /// Adds a watch to the index if `is_listed` is true, and removes it otherwise. The key range
+    /// must not be empty.
     pub fn set(&mut self, key: &Bytes, end: &Bytes, name: Name, is_listed: bool) {
         let shared = Interval(key, end).prefix();
         let prefix = &shared[..shared.len().min(PREFIX_BYTES_MAX)];
@@ -93,7 +97,8 @@ impl Index {
         }
     }
 
-    /// The watches whose intervals have `key`, and those that share its first 256 bytes.
+    /// Returns the watches whose ranges contain `key`. May include false positives that share the
+    /// key's first 256 bytes.
     pub fn near(&self, key: &[u8]) -> impl Iterator<Item = Name> {
         let lengths = self.0.range(..=key.len());
         let buckets = lengths.filter_map(|(&length, all)| Some((length, all.get(&key[..length])?)));

@@ -1,7 +1,15 @@
-//! The watches of this member.
+//! The watches registered on this member.
 //!
-//! A watch that keeps up gets each change into a short queue. Any other one is *behind*: it has
-//! only a revision, and reads the history when its client is ready. So it costs a write nothing.
+//! A watch is in one of two states, like etcd's synced and unsynced watchers:
+//!
+//! - A *synced* watch is in the key index, and each matching write is appended to its bounded
+//!   queue.
+//! - A *lagging* watch (`behind`) stores only a revision, and reads the history when its client is
+//!   ready. It adds no cost to writes.
+//!
+//! A watch lags if it starts at a past revision, its queue overflows, or a snapshot replaces the
+//! store. It becomes synced when it reaches the end of the history, and is cancelled if compaction
+//! overtakes it.
 
 use super::catch_up::{Behind, Span, Watch};
 use super::history::Change;
@@ -10,7 +18,7 @@ use super::watch_index::{Index, Name};
 use crate::api::error::Error;
 use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, filter};
-use crate::hits::Limit;
+use crate::limit_hits::Limit;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -18,18 +26,20 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The bytes of queued changes, for a stream and for all. The history shares their memory.
+/// The maximum bytes of queued watch events, per stream and in total. The events share memory with
+/// the history.
 const QUEUED_MAX: (i64, i64) = (4 << 20, 256 << 20);
-/// The bytes of the watches themselves, for a stream and for all.
+/// The maximum memory for watch registrations, per stream and in total.
 const WATCHES_MAX: (usize, usize) = (64 << 20, 256 << 20);
-/// A watch that is behind by no more changes reads them under the lock, and then keeps up.
+/// The largest backlog of changes that a lagging watch reads under the state lock, after which it
+/// is up to date.
 const LAST_CHANGES: u64 = 256;
 
 fn bytes_of(watch: &Watch) -> usize {
     watch.0.key.len() + watch.0.range_end.len() + 640
 }
 
-/// The index has the watches that keep up.
+/// Adds a watch to, or removes it from, the index of watches that receive live events.
 fn list(index: &mut Index, stream: u64, Watch(watch): &Watch, is_listed: bool) {
     index.set(
         &watch.key,
@@ -47,24 +57,27 @@ struct Stream {
     queues: BTreeMap<i64, Vec<Change>>,
     queued_bytes: i64,
     behind: BTreeMap<i64, Behind>,
-    /// The watch that has read the history last. They take turns.
-    last_turn: i64,
-    /// Those that had events since the last notification of progress.
+    /// The ID of the lagging watch that last read the history, used for round-robin scheduling.
+    last_served: i64,
+    /// The IDs of the watches that have had events since the last periodic progress notification.
     active: BTreeSet<i64>,
     wake: Arc<Notify>,
 }
 
-/// The next responses of a stream, in the order of the fields.
+/// The pending responses of a watch stream, to be sent in field order.
 #[derive(Default)]
 pub struct Due {
-    /// A watch has lost its right for this reason. Then nothing else is due.
+    /// The authorization error, if a watch has lost its permission. All other fields are then
+    /// empty.
     pub refused: Option<Error>,
     pub queued: Vec<(Arc<Watch>, Vec<Change>)>,
-    /// One watch that is behind must read the history, and then [`Watches::advance`].
+    /// A history read for one lagging watch. The caller must execute it and then call
+    /// [`Watches::advance`].
     pub span: Option<Span>,
-    /// Or it has ended, because the history begins at this revision.
+    /// A watch that was cancelled by compaction, as `(watch ID, oldest available revision)`.
     pub compacted: Option<(i64, i64)>,
-    /// These ids then have all events up to `revision`. -1 stands for the whole stream.
+    /// The IDs of the watches to notify that they have all events up to `revision`. The ID -1 means
+    /// the whole stream.
     pub progress: Vec<i64>,
     pub revision: i64,
 }
@@ -87,7 +100,7 @@ pub struct Watches {
 const OPEN: &str = "the stream is open";
 
 impl Watches {
-    /// The streams, the watches, and those that are behind.
+    /// Returns the numbers of streams, watches and lagging watches.
     pub fn counts(&self) -> [usize; 3] {
         let sum = |count: fn(&Stream) -> usize| self.streams.values().map(count).sum();
         [
@@ -97,7 +110,8 @@ impl Watches {
         ]
     }
 
-    /// Returns the number of a new stream, and the signal that something is due.
+    /// Registers a watch stream. Returns its number and a notifier that fires when it has pending
+    /// responses.
     pub fn open(&mut self) -> (u64, Arc<Notify>) {
         let number = self
             .streams
@@ -116,7 +130,8 @@ impl Watches {
         self.queued_bytes -= stream.queued_bytes;
     }
 
-    /// Returns the id of the watch, or etcd's reason for a refusal.
+    /// Adds a watch to stream `number`. Returns the watch ID, or etcd's message for rejecting the
+    /// watch.
     pub fn create(
         &mut self,
         number: u64,
@@ -161,22 +176,23 @@ impl Watches {
         Ok(id)
     }
 
-    /// Returns whether the watch existed.
+    /// Cancels a watch, and returns whether it existed.
     pub fn cancel(&mut self, number: u64, id: i64) -> bool {
         self.remove(number, id).is_some()
     }
 
-    /// Has each stream look at what is due.
+    /// Wakes every watch stream, so that it checks for pending responses.
     pub fn wake_all(&self) {
         (self.streams.values()).for_each(|stream| stream.wake.notify_one());
     }
 
-    /// The keys of each watch of a stream.
+    /// Returns the key range of each watch in stream `number`.
     pub fn intervals(&self, number: u64) -> impl Iterator<Item = Interval<'_>> {
         (self.streams[&number].watches.values()).map(|watch| watch.interval())
     }
 
-    /// Each watch that has begun by `revision`, and the last revision that it has got.
+    /// Returns each watch in the stream that starts at or before `revision`, with the revision up
+    /// to which its events have been delivered.
     pub fn reached(&self, number: u64, revision: i64) -> impl Iterator<Item = (&Watch, i64)> {
         let stream = &self.streams[&number];
         let all = stream.watches.iter();
@@ -201,7 +217,8 @@ impl Watches {
         Some(())
     }
 
-    /// Queues the changes at these positions of the history.
+    /// Queues the changes at the given history positions for all matching watches that are up to
+    /// date.
     pub fn on_changes(&mut self, keys: &Keys, positions: Range<u64>) {
         if self.index.is_empty() {
             return;
@@ -229,7 +246,8 @@ impl Watches {
         }
     }
 
-    /// A snapshot has replaced the keys of the revision `known`.
+    /// Marks all watches as lagging after a snapshot has replaced the store. `known` is the
+    /// revision of the old store.
     pub fn on_replaced(&mut self, known: i64) {
         let keeping_up = self.streams.iter().flat_map(|(number, stream)| {
             let ids = stream.watches.keys();
@@ -245,7 +263,7 @@ impl Watches {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let watch = &stream.watches[&id];
         list(&mut self.index, number, watch, false);
-        // A response holds whole revisions.
+        // Drop a partially queued revision, because responses must contain whole revisions.
         stream
             .queues
             .entry(id)
@@ -256,7 +274,8 @@ impl Watches {
         stream.wake.notify_one();
     }
 
-    /// The keys must not be loading.
+    /// Takes the pending responses of stream `number`, and lets one lagging watch make progress.
+    /// Must not be called while a snapshot is being loaded.
     pub fn take_due(&mut self, number: u64, keys: &Keys, progress: Progress) -> Due {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let mut due = Due {
@@ -271,12 +290,12 @@ impl Watches {
                 .map(|(id, queue)| (stream.watches[&id].clone(), queue)),
         );
         due.progress = stream.progress(progress, keys.revision);
-        let later = (Bound::Excluded(stream.last_turn), Bound::Unbounded);
+        let later = (Bound::Excluded(stream.last_served), Bound::Unbounded);
         let next = stream.behind.range(later).next();
         let Some((&id, &behind)) = next.or(stream.behind.first_key_value()) else {
             return due;
         };
-        stream.last_turn = id;
+        stream.last_served = id;
         stream.wake.notify_one();
         if behind.next < keys.history_from {
             self.remove(number, id);
@@ -295,7 +314,7 @@ impl Watches {
         due
     }
 
-    /// A watch has read its span.
+    /// Updates the position of a lagging watch after it has read part of the history.
     pub fn advance(&mut self, number: u64, id: i64, behind: Behind) {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         *stream.behind.get_mut(&id).expect("it is behind") = behind;

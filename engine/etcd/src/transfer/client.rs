@@ -1,4 +1,4 @@
-//! A small client of etcd's API, on one connection.
+//! A minimal gRPC client for etcd's API, over a single connection.
 
 use crate::api::error::{Error, Result, UNAVAILABLE, UNKNOWN};
 use crate::api::framing::{Format, Framer};
@@ -20,7 +20,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// A call that fails so has had no effect.
+/// The errors that indicate an expired auth token. Such a call had no effect, so it is safe to
+/// retry.
 const TOKEN_ENDED: [Error; 2] = [Error::INVALID_TOKEN, Error::OLD_TOKEN];
 
 #[derive(Clone)]
@@ -31,7 +32,7 @@ pub struct Client {
     login: Option<Arc<Login>>,
 }
 
-/// All clones of a client share its latest token.
+/// The credentials and latest auth token, shared by all clones of a client.
 struct Login {
     user: String,
     token: Mutex<HeaderValue>,
@@ -61,7 +62,8 @@ async fn begin(
 }
 
 impl Client {
-    /// Without a scheme, as for etcdctl, the URL has https if there are `files`.
+    /// Connects to `url`. As in etcdctl, a URL without a scheme uses https if any TLS files are
+    /// given.
     pub async fn connect(url: &str, files: &Files) -> Result<Self> {
         let scheme = match url.contains("://") {
             true => "",
@@ -94,14 +96,14 @@ impl Client {
         })
     }
 
-    /// `user` is NAME:PASSWORD.
+    /// Authenticates with `user`, given as `NAME:PASSWORD`, and returns the auth token.
     async fn token(&self, user: &str) -> Result<HeaderValue> {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
         let request = LoginRequest {
             name: name.into(),
             password: password.into(),
         };
-        // The old token may have ended, so the login must not carry it.
+        // The old token may have expired, so the login must not carry it.
         let anonymous = Self {
             login: None,
             ..self.clone()
@@ -117,14 +119,15 @@ impl Client {
         Ok(())
     }
 
-    /// Logs in now, and again whenever a [`Self::call`] finds that the token has ended.
+    /// Logs in now, and again whenever [`Self::call`] finds that the token has expired.
     pub async fn stay_logged_in(&mut self, user: &str) -> Result<()> {
         let (user, token) = (user.to_owned(), self.token(user).await?.into());
         self.login = Some(Login { user, token }.into());
         Ok(())
     }
 
-    /// A stream is not repeated, so it needs this first.
+    /// Obtains a fresh auth token. Call this before opening a stream, because streams are not
+    /// retried when the token has expired.
     pub async fn renew_token(&self) -> Result<()> {
         if let Some(login) = &self.login {
             let token = self.token(&login.user).await?;
@@ -133,7 +136,8 @@ impl Client {
         Ok(())
     }
 
-    /// `method` needs its package only if that is not `etcdserverpb`.
+    /// Opens a gRPC stream for `method`, such as `KV/Range`. The protobuf package defaults to
+    /// `etcdserverpb`.
     pub async fn open(&self, method: &str) -> Result<Stream> {
         let package = if method.contains('.') {
             ""
@@ -160,10 +164,19 @@ impl Client {
     }
 
     pub async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
-        match self.call_once(method, request).await {
+        self.with_valid_token(|| self.call_once(method, request))
+            .await
+    }
+
+    /// Runs `attempt`. If the auth token has expired, logs in again and runs it a second time.
+    pub(super) async fn with_valid_token<T, F: Future<Output = Result<T>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T> {
+        match attempt().await {
             Err(error) if self.login.is_some() && TOKEN_ENDED.contains(&error) => {
                 self.renew_token().await?;
-                self.call_once(method, request).await
+                attempt().await
             }
             result => result,
         }
@@ -178,7 +191,8 @@ impl Client {
 }
 
 impl Stream {
-    /// [`Self::next`] reports a failure, with the server's reason.
+    /// Sends a request message. Any failure is reported later by [`Self::next`], with the server's
+    /// reason.
     pub fn send(&mut self, request: &impl Message, is_last: bool) {
         let mut framed = Reply::of(Format::Grpc, request)
             .framed(true)

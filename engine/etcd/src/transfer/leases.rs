@@ -1,4 +1,4 @@
-//! Keeps the leases of an export alive. Their owners do not know the target yet.
+//! Keeps exported leases alive on the target cluster, to which their owners have not switched yet.
 
 use super::client::Client;
 use crate::api::error::{Error, Result, UNAVAILABLE};
@@ -10,12 +10,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const TICK: Duration = Duration::from_millis(100);
-/// Renewals that are sent before their responses are read.
+/// The maximum number of lease renewals sent before reading their responses.
 const IN_FLIGHT_MAX: usize = 1024;
 
 pub struct Leases<'a> {
     target: &'a Client,
-    /// The time of the next renewal, and the id.
+    /// The renewal schedule, as `(next renewal time, lease ID)`.
     due: Mutex<BTreeSet<(Instant, i64)>>,
 }
 
@@ -32,8 +32,8 @@ impl<'a> Leases<'a> {
         Ok(())
     }
 
-    /// Renews the leases during `work`, and once more after it. So each has its whole TTL then,
-    /// and none has ended unnoticed.
+    /// Renews the leases while `work` runs, and once more afterwards, so that each has its full TTL
+    /// and no expiry goes unnoticed.
     pub async fn kept_alive(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
         let renew = async {
             loop {
@@ -57,6 +57,11 @@ impl<'a> Leases<'a> {
     }
 
     async fn renew(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
+        let attempt = || self.renew_once(&is_due);
+        self.target.with_valid_token(attempt).await
+    }
+
+    async fn renew_once(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
         let due = Vec::from_iter(
             self.due
                 .lock()

@@ -1,12 +1,13 @@
-//! Three members, with and without a leader.
+//! Tests of three-member clusters: request forwarding, leader failures and loss of the quorum.
 
 use crate::common::frames::{Frames, SETTINGS};
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{assert_has, block_on, output, pause, until};
+use crate::common::{assert_has, block_on, output, pause};
 use quorate_etcd::transfer::client::Client;
-use rustix::process::Signal;
-use std::time::{Duration, Instant};
+use quorate_testbed::{FailureDetection, WAIT_LIMIT};
+use std::io::ErrorKind;
+use std::time::Instant;
 
 #[test]
 fn r30_r54_r58_r59_each_member_serves_all_calls() {
@@ -43,17 +44,19 @@ fn r30_r54_r58_r59_each_member_serves_all_calls() {
 
 #[test]
 fn r55_r60_a_put_and_a_watch_outlast_the_leader() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     let [leader, follower, _] = members.roles();
     let mut session = members.session(follower);
     session.run("watch {key: a}");
     let before = session.call("status {}").unwrap();
     members.kill(leader);
     session.run("put {key: a} => {rev: 2} \n next => {events: [a]}");
-    members.running.clear();
-    // Its state is older than before, so it must not even name its revision.
+    members.kill_all();
+    // The restarted member has not caught up, so it must not report its stale revision.
     members.start(follower);
-    let alone = until("its port", || {
+    let alone = members.wait_for("its port", || {
         block_on(Client::connect(&members.url(follower), &members.tls)).ok()
     });
     Session::new(alone).run("status {} => 14 request timed out");
@@ -78,7 +81,9 @@ fn r55_r60_a_put_and_a_watch_outlast_the_leader() {
 
 #[test]
 fn r56_r57_r59_a_member_without_a_quorum_serves_only_its_own_copy() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     let [mut plain, mut writer, mut strict] = [0; 3].map(|member| members.session(member));
     strict
         .client
@@ -86,7 +91,7 @@ fn r56_r57_r59_a_member_without_a_quorum_serves_only_its_own_copy() {
         .insert("hasleader", "true".parse().unwrap());
     plain.run("puts a \n watch {key: b}");
     strict.run("watch {key: b}");
-    members.running.retain(|member, _| *member == 0);
+    members.cluster.kill_all(&[1, 2]).unwrap();
     let (start, put) = (
         Instant::now(),
         std::thread::spawn(move || writer.run("put {key: c} => 14 request timed out")),
@@ -117,18 +122,21 @@ fn needing_a_leader(members: &Members, member: u16) -> Session {
 fn a_watch_that_needs_a_leader_outlasts_an_election_and_a_pause_of_its_member() {
     // Even several split votes must take less than 3 s.
     let flags = "--quorate controller.quorum.election.timeout.ms=200";
-    let mut members = Members::new(3, flags).started();
+    let mut members = Members::new(3, flags)
+        .detection(FailureDetection::Fixed)
+        .started();
     let [leader, follower, other] = members.roles();
     let [mut early, mut late] = [0; 2].map(|_| needing_a_leader(&members, follower));
     early.run("watch {key: a}");
     // No election can end before the other voter runs again.
-    members.running[&other].signal(Signal::STOP);
+    members.pause(other);
     members.kill(leader);
     late.run("until status {} => {leader: ~} \n watch {key: a} => {created: true}");
-    members.running[&follower].signal(Signal::STOP);
+    members.pause(follower);
+    // The fault outlasts the 3 s after which a member without a leader ends such watches.
     pause(3500);
     for member in [other, follower] {
-        members.running[&member].signal(Signal::CONT);
+        members.resume(member);
     }
     early.run("until puts a \n next => {events: [a]}");
     late.run("next => {events: [a]}");
@@ -136,9 +144,12 @@ fn a_watch_that_needs_a_leader_outlasts_an_election_and_a_pause_of_its_member() 
 
 #[test]
 fn a_leader_that_is_cut_off_ends_the_watches_that_need_one() {
-    // It does not resign, so it knows only that no majority fetches.
+    // The leader never resigns with this timeout. It only notices that no majority is fetching.
     let flags = "--quorate controller.quorum.progress.timeout.ms=600000";
-    let members = Members::new(3, flags).relayed().started();
+    let members = Members::new(3, flags)
+        .detection(FailureDetection::Default)
+        .relayed()
+        .started();
     let leader = members.roles()[0];
     let mut session = needing_a_leader(&members, leader);
     session.run("watch {key: a}");
@@ -148,12 +159,9 @@ fn a_leader_that_is_cut_off_ends_the_watches_that_need_one() {
 
 #[test]
 fn a_starting_member_does_not_greet_clients_that_wait_for_it() {
-    let mut members = Members::new(3, "");
+    let mut members = Members::new(3, "").detection(FailureDetection::Default);
     members.start(0);
-    let mut waiting = until("its port", || Frames::connect(members.port(0)).ok());
-    let patience = |seconds| Some(Duration::from_secs(seconds));
-    waiting.0.set_read_timeout(patience(1)).unwrap();
-    assert!(waiting.next().is_err());
+    let mut waiting = members.wait_for("its port", || Frames::connect(members.port(0)).ok());
     let probe = format!(
         "-sf -m 60 --noproxy * --http2-prior-knowledge {}/livez",
         members.url(0)
@@ -162,15 +170,22 @@ fn a_starting_member_does_not_greet_clients_that_wait_for_it() {
         output(&mut members.command("curl", &probe)).unwrap(),
         "ok\n"
     );
+    // The member has served a later connection, so it has had its chance to greet the first one.
+    waiting.0.set_nonblocking(true).unwrap();
+    assert_eq!(waiting.next().unwrap_err().kind(), ErrorKind::WouldBlock);
+    waiting.0.set_nonblocking(false).unwrap();
     members.start(1);
-    waiting.0.set_read_timeout(patience(90)).unwrap();
+    waiting.0.set_read_timeout(Some(WAIT_LIMIT)).unwrap();
     assert_eq!(waiting.next().unwrap().0, SETTINGS);
 }
 
 #[test]
 fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
     let flags = "--quorate metadata.log.max.record.bytes.between.snapshots=65536";
-    let members = Members::new(3, flags).relayed().started();
+    let members = Members::new(3, flags)
+        .detection(FailureDetection::Default)
+        .relayed()
+        .started();
     let [leader, away, _] = members.roles();
     let [mut writer, mut watcher] = [leader, away].map(|member| members.session(member));
     watcher.run("watch {key: a, end: d}");
@@ -181,19 +196,22 @@ fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
         "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
         0
     ));
-    until("a trimmed log", || {
+    members.wait_for("a trimmed log", || {
         writer.fill(2, 50_000);
         std::fs::metadata(&first).err()
     });
     members.heal();
     watcher.run("events 2 => [a, b] \n until puts c \n next => {events: [c]}");
-    members.wait_for_log(&format!("m{away}"), "loaded the snapshot");
+    members.wait_for_log(away, "loaded the snapshot");
 }
 
 #[test]
 fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
-    let mut members = Members::new(3, "").started();
-    members.session(0).run("puts a \n pause 1000");
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
+    members.session(0).run("puts a");
+    (0..3).for_each(|member| members.session(member).run("get {key: a} => {kvs: [a]}"));
     members.kill(1);
     std::fs::remove_dir_all(members.path("m1.etcd")).unwrap();
     members.start(1);
@@ -213,7 +231,7 @@ fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
     members
         .session(3)
         .run("until members {} => {members: [{isLearner: ~}, {isLearner: ~}, {isLearner: ~}]}");
-    // A restart with the flags of a later member changes nothing.
+    // An initial member ignores the flags for joining when it restarts.
     members.start(1);
     members.kill(0);
     members.session(1).run("until puts b");
@@ -221,7 +239,9 @@ fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
 
 #[test]
 fn an_emptied_first_member_with_another_token_gets_no_keys() {
-    let mut members = Members::new(3, "--initial-cluster-token=production").started();
+    let mut members = Members::new(3, "--initial-cluster-token=production")
+        .detection(FailureDetection::Default)
+        .started();
     members.session(0).run("puts a");
     let start_empty = |members: &mut Members, token| {
         members.kill(2);
@@ -232,14 +252,9 @@ fn an_emptied_first_member_with_another_token_gets_no_keys() {
     };
     for token in ["staging", "staging --initial-cluster-state=existing"] {
         start_empty(&mut members, token);
-        until("the refusal", || {
-            members
-                .log("m2")
-                .contains("its quorum has another name")
-                .then_some(())
-        });
+        members.wait_for_log(2, "its quorum has another name");
         // The client port opens some time after the process has started.
-        let response = until("the client port", || {
+        let response = members.wait_for("the client port", || {
             let response = members.curl(2, "/v3/kv/range", r#"{"key":"YQ=="}"#);
             (response != "000").then_some(response)
         });

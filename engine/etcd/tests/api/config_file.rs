@@ -1,7 +1,7 @@
-//! etcd's config file.
+//! Tests of `--config-file`, which reads etcd's YAML configuration format.
 
 use crate::common::members::Members;
-use crate::common::{PROGRAM, assert_has, until};
+use crate::common::{PROGRAM, assert_has};
 use quorate_etcd::start::flags::Flags;
 use std::fs;
 
@@ -105,7 +105,7 @@ fn a_file_that_may_mean_a_guard_or_has_no_end_is_refused() {
 
 #[test]
 fn the_file_wins_over_flags_and_variables_unless_its_value_is_empty() {
-    let members = Members::new(1, "");
+    let mut members = Members::new(1, "");
     let file = format!(
         "name: file\ndata-dir: ''\nlisten-client-urls: {}\nenable-grpc-gateway: yes\n\
          watch-progress-notify-interval: 5000000000\nown-notes: {{a: b}}\n",
@@ -116,10 +116,11 @@ fn the_file_wins_over_flags_and_variables_unless_its_value_is_empty() {
                  --listen-peer-urls http://127.0.0.1:0";
     let mut command = members.command(PROGRAM, words);
     command.env("ETCD_LISTEN_CLIENT_URLS", members.url(1));
-    let _process = members.spawn("own", &mut command);
+    members.spawn(0, &mut command);
     (members.session(0)).run("members {} => {members: [{name: file}]}");
     assert!(fs::exists(members.path("kept")).unwrap());
     let warning = "overrides these flags or variables: --listen-client-urls, --name\n";
-    until("the warning", || members.log("own").find(warning));
-    members.wait_for_log("own", "no effect here: own-notes\n");
+    for line_end in [warning, "no effect here: own-notes\n"] {
+        members.wait_for(line_end, || members.log(0).find(line_end));
+    }
 }

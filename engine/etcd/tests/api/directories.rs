@@ -1,7 +1,8 @@
-//! The folder `member` in our data directories. `judges` has the directories of etcdutl.
+//! Tests of the placeholder `member` directory inside a data directory. The `judges` tests cover
+//! directories that etcdutl creates.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output, until};
+use crate::common::{assert_has, output};
 use std::fs;
 use std::path::PathBuf;
 
@@ -9,14 +10,9 @@ fn data(members: &Members, name: &str) -> PathBuf {
     PathBuf::from(members.path("m0.etcd")).join(name)
 }
 
-/// Waits for the ready line of this start.
+/// Starts or restarts the member, and asserts that it creates its `member` directory.
 fn restart(members: &mut Members) {
-    members.kill(0);
-    fs::write(members.path("m0.log"), "").unwrap();
-    members.start(0);
-    until("the ready line", || {
-        members.log("m0").find("ready to serve client requests")
-    });
+    members.start_all();
     assert!(data(members, "member/wal/quorate-etcd.wal").is_file());
     assert!(data(members, "member/snap").is_file());
 }
@@ -39,13 +35,13 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
     let restore = members.run("restore file --data-dir m0.etcd");
     assert_has(&restore.unwrap_err(), "not empty");
     restart(&mut members);
-    members.wait_for_log("m0", "wiped-1");
+    members.wait_for_log(0, "wiped-1");
     members
         .session(0)
         .run("get {key: a} => {count: ~} \n puts b");
     assert!(data(&members, "notes").exists());
 
-    // A kill has interrupted the second wipe.
+    // Simulate a crash in the middle of the second wipe.
     members.kill(0);
     fs::rename(data(&members, "member"), members.path("wiped-2")).unwrap();
     fs::create_dir(data(&members, "member")).unwrap();
@@ -55,7 +51,7 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
     restart(&mut members);
     members.session(0).run("get {key: b} => {count: ~}");
 
-    // Each folder is a whole data directory, once it has `member` again.
+    // Each `wiped-N` directory is a complete data directory once `member` is moved back into it.
     for (folder, key) in [("wiped-1", "a"), ("wiped-2", "b")] {
         members.kill(0);
         fs::rename(members.path(folder), data(&members, folder).join("member")).unwrap();
@@ -100,8 +96,8 @@ fn a_member_refuses_a_directory_whose_restore_was_killed() {
     let members = Members::new(1, "");
     output(&mut members.command("mkfifo", "file")).unwrap();
     let mut command = members.command(&members.program, "restore file --data-dir m0.etcd");
-    let restore = members.spawn("restore", &mut command);
-    until("its begin", || {
+    let restore = members.spawn_tool("restore", &mut command);
+    members.wait_for("its begin", || {
         fs::read_dir(data(&members, "")).ok()?.next()?.ok()
     });
     drop(restore);

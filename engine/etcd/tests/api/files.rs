@@ -1,4 +1,5 @@
-//! Snapshot files in etcd's format, sound and damaged. `judges` gives them to a real etcd.
+//! Tests of valid and corrupt snapshot files in etcd's format. The `judges` tests load such files
+//! into a real etcd.
 
 use crate::common::assert_has;
 use crate::common::members::Members;
@@ -42,7 +43,7 @@ fn number(file: &[u8], at: usize, bytes: usize) -> usize {
     digits.fold(0, |sum, byte| sum << 8 | usize::from(*byte))
 }
 
-/// The place and the count of children of each branch.
+/// Returns the byte offset and the number of children of each branch page in a bbolt file.
 fn branches(file: &[u8]) -> Vec<(usize, usize)> {
     let next = |at: &usize| Some(at + PAGE * (1 + number(file, at + 12, 4)));
     let nodes = std::iter::successors(Some(2 * PAGE), |at| {
@@ -54,7 +55,7 @@ fn branches(file: &[u8]) -> Vec<(usize, usize)> {
 
 #[test]
 fn a_file_keeps_history_leases_and_quota_of_any_store() {
-    // A file has no tombstone from before the history, because nothing can read it.
+    // A snapshot file omits compacted tombstones, because no request can read them.
     let versions = |store: &Store| -> Vec<Entry> {
         let is_needed =
             |one: &&Entry| one.is_live() || one.mod_revision() >= store.keys.history_from;
@@ -76,7 +77,7 @@ fn a_file_keeps_history_leases_and_quota_of_any_store() {
             quota: i64::MAX,
             ..command
         });
-        // Alarms would end the writes.
+        // An active alarm would reject all further writes.
         store.cluster.alarms.clear();
         if seed % 400 == 399 {
             store.on_restored(0);
@@ -92,7 +93,7 @@ fn a_file_keeps_history_leases_and_quota_of_any_store() {
 
 #[test]
 fn no_branch_has_a_single_child() {
-    // Each value fills a leaf, and a branch has room for about a hundred.
+    // Each value fills a leaf page, and a branch page holds about a hundred children.
     for count in (1..4).chain(96..104).chain(196..202) {
         let store = filled(count, 9000);
         let file = file_of(&store);
@@ -156,7 +157,7 @@ fn an_import_names_the_quota_that_a_large_store_needs() {
     let old = old.started();
     old.session(0).fill(1, 20_000);
     let words = format!("import --no-wait --from {} file", old.url(0));
-    let mut import = new.spawn("import", &mut new.command(&new.program, &words));
-    assert!(import.0.wait().unwrap().success());
-    new.wait_for_log("import", "--quota-backend-bytes=1073741824");
+    let mut import = new.spawn_tool("import", &mut new.command(&new.program, &words));
+    assert!(import.wait().unwrap().success());
+    assert_has(&new.tool_log("import"), "--quota-backend-bytes=1073741824");
 }

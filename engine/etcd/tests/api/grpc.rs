@@ -1,4 +1,4 @@
-//! gRPC as real clients speak it.
+//! Tests of the gRPC and HTTP/2 behavior that real clients depend on.
 
 use crate::common::frames::{END_HEADERS, END_STREAM, Frames, HEADERS, data, frame, headers, text};
 use crate::common::members::Members;
@@ -15,7 +15,7 @@ fn any_authority_is_served() {
     let fields = [
         [&[0x01][..], &odd[0]].concat(),
         [&[0x41][..], &odd[1]].concat(),
-        // The entry that the last field has added to the table.
+        // This refers to the entry that the previous field added to HPACK's dynamic table.
         vec![0xbe],
         [&[0x10][..], &text(":authority"), &odd[2]].concat(),
         [&huffman_name[..], &odd[0]].concat(),
@@ -32,11 +32,12 @@ fn any_authority_is_served() {
         });
         bytes.extend(data(stream, END_STREAM, &message::<PutRequest>("{key: a}")));
     }
-    // The frames arrive in one piece, and cut at many places.
+    // Send the frames in one write first, and then split at various boundaries.
     for (round, piece) in (1..).zip([bytes.len(), 1, 50, 77]) {
         let mut frames = Frames::connect(members.port(0)).unwrap();
         for piece in bytes.chunks(piece) {
             frames.send(piece);
+            // The pacing makes the member read the pieces separately.
             crate::common::pause(1);
         }
         let count = format!("{{kvs: [{{version: {}}}]}}", round * fields.len());
@@ -68,7 +69,8 @@ fn a_call_ends_at_its_timeout() {
     holder.run("lock {name: l}");
     (hasty.client.metadata).insert("grpc-timeout", "1S".parse().unwrap());
     assert_eq!(hasty.call("lock {name: l}"), Err(Error::DEADLINE));
-    holder.run("until get {key: l/, end: l0} => {count: 1}");
+    // The holder's lease would expire first, so an expiry cannot produce this result.
+    holder.run("until get {key: l/, end: l0} => {count: 1, kvs: [{create_revision: 2}]}");
     hasty.run("send {create_request: {key: a}}");
     let error = std::iter::repeat_with(|| hasty.response()).find_map(Result::err);
     assert_eq!(error, Some(Error::DEADLINE));

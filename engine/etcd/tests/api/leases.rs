@@ -1,10 +1,10 @@
-//! Leases, locks and elections.
+//! Tests of the Lease, Lock and Election services.
 
 use crate::common::members::Members;
 use crate::common::script::message;
 use crate::common::{block_on, pause};
 use quorate_etcd::api::messages::*;
-use rustix::process::Signal;
+use quorate_testbed::FailureDetection;
 use std::time::Instant;
 
 scripts! {
@@ -49,9 +49,13 @@ fn r50_a_lease_deletes_its_keys_after_its_ttl() {
 
 #[test]
 fn r52_r53_a_replaced_leader_neither_renews_nor_ends_a_lease() {
-    let members = Members::new(3, "").relayed().started();
+    let members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .relayed()
+        .started();
     let [old, other, _] = members.roles();
     let [mut stale, mut current] = [old, other].map(|member| members.session(member));
+    // The two long pauses outlast the TTL on the old leader. The short one paces renewals.
     current.run("grant {ID: 1, TTL: 5} \n put {key: a, lease: 1} \n pause 2500");
     members.cut_off(old);
     let refused = std::thread::spawn(move || stale.run("renew {ID: 1} => 14 request timed out"));
@@ -71,9 +75,11 @@ fn a_stall_of_the_leader_ends_no_lease() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     session.run("grant {ID: 1, TTL: 3}");
-    members.running[&0].signal(Signal::STOP);
+    members.pause(0);
+    // The stall outlasts the TTL.
     pause(4000);
-    members.running[&0].signal(Signal::CONT);
+    members.resume(0);
+    // The pause spans several ticks of the expiry timer, which show nothing unless a lease ends.
     session.run("pause 300 \n renew {ID: 1} => {TTL: 3}");
 }
 
@@ -136,16 +142,24 @@ fn an_observer_sees_each_value_of_each_leader() {
 
 #[test]
 fn a_cancelled_claim_that_holds_the_lock_stays_because_a_recipe_may_have_taken_it() {
-    let members = Members::new(3, "").relayed().started();
+    let members = Members::new(3, "")
+        .detection(FailureDetection::Fixed)
+        .relayed()
+        .started();
     let [leader, follower, _] = members.roles();
-    let [mut watcher, client] = [leader, follower].map(|member| members.session(member));
+    let [mut watcher, mut client] = [leader, follower].map(|member| members.session(member));
     watcher.run("grant {ID: 1, TTL: 600} \n watch {key: l/1}");
     members.cut_off(follower);
     let mut call = block_on(client.client.open("v3lockpb.Lock/Lock")).unwrap();
     call.send(&message::<Claim>("{name: l, lease: 1}"), true);
-    pause(500);
+    let started = r#"grpc_server_started_total{grpc_method="Lock""#;
+    members.wait_for_count(follower, started, 1);
     drop(call);
-    pause(500);
+    let cancelled = r#"grpc_server_handled_total{grpc_code="Canceled",grpc_method="Lock""#;
+    members.wait_for_count(follower, cancelled, 1);
     members.heal();
-    watcher.run("events 1 => [l/1] \n pause 500 \n quiet");
+    watcher.run("events 1 => [l/1]");
+    // These writes take more round trips to the leader than a removal of the claim would.
+    client.run("until puts a b c d");
+    watcher.run("quiet \n get {key: l/1} => {kvs: [l/1]}");
 }

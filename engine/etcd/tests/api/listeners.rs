@@ -1,9 +1,10 @@
-//! Unix sockets, IPv6, and two schemes on one port.
+//! Tests of listeners: Unix sockets, IPv6, and HTTP and HTTPS on the same port.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output, until};
-use std::fs;
+use crate::common::{assert_has, output};
+use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
+use std::{env, fs};
 
 fn curl(members: &Members, words: &str) -> Result<String, String> {
     output(&mut members.command("curl", &format!("-fsSgk -m 30 --noproxy * {words}")))
@@ -20,7 +21,7 @@ fn unix_sockets_serve_after_a_kill_and_are_removed_at_the_end() {
          --advertise-client-urls unix://host:1 --listen-metrics-urls unix://{metrics}",
         members.url(0)
     );
-    members.start(0);
+    members.start_all();
     members.session(0).run("puts a");
     members.start(0);
     members.session(0);
@@ -50,32 +51,49 @@ fn one_port_serves_http_and_https() {
     let mut members = Members::new(1, "").secured();
     let (secure, plain) = (members.url(0), members.url(0).replace("https", "http"));
     members.flags += &format!(" --listen-client-urls {secure},{plain}");
-    members.start(0);
+    members.start_all();
     members.session(0).run("puts a");
     curl(&members, &format!("{plain}/v3/maintenance/status -d {{}}")).unwrap();
-    // The guard of https stays.
+    // HTTPS still requires a client certificate.
     curl(&members, &format!("{secure}/version")).unwrap_err();
+}
+
+/// Returns whether the host has an IPv6 loopback address. A missing one is reported, and is a
+/// failure under `WHOLE_MACHINE=1`.
+fn has_ipv6() -> bool {
+    let Err(error) = TcpListener::bind("[::1]:0") else {
+        return true;
+    };
+    let problem = format!("this host has no IPv6 loopback address ({error})");
+    assert!(env::var_os("WHOLE_MACHINE").is_none(), "{problem}");
+    // Unlike `eprintln!`, a direct write is also shown for a test that passes.
+    let notice = format!("{problem}, so only IPv4 listeners are tested\n");
+    io::stderr().write_all(notice.as_bytes()).unwrap();
+    false
 }
 
 #[test]
 fn the_address_0_0_0_0_also_serves_ipv6_and_leaves_room_for_named_addresses() {
-    if TcpListener::bind("[::1]:0").is_err() {
-        return eprintln!("this machine has no IPv6");
-    }
+    let has_ipv6 = has_ipv6();
     let mut members = Members::new(1, "");
     let [client, named, any, peer] = [0, 1, 2, 100].map(|number| members.port(number));
+    let mut hosts = vec!["127.0.0.1"];
+    let mut ipv6_urls = String::new();
+    if has_ipv6 {
+        hosts.push("[::1]");
+        ipv6_urls = format!("http://[::1]:{named},http://[::]:{any},");
+    }
     members.flags = format!(
         "--listen-client-urls http://0.0.0.0:{client} --listen-peer-urls http://0.0.0.0:{peer} \
-         --listen-metrics-urls http://0.0.0.0:{named},http://[::1]:{named},\
-         http://[::]:{any},http://0.0.0.0:{any}"
+         --listen-metrics-urls http://0.0.0.0:{named},{ipv6_urls}http://0.0.0.0:{any}"
     );
-    members.start(0);
+    members.start_all();
     members.session(0).run("puts a");
-    for host in ["127.0.0.1", "[::1]"] {
+    for host in hosts {
         for port in [client, named, any] {
             curl(&members, &format!("http://{host}:{port}/version")).unwrap();
         }
-        until("the peer port", || {
+        members.wait_for("the peer port", || {
             TcpStream::connect(format!("{host}:{peer}")).ok()
         });
     }

@@ -1,15 +1,16 @@
-//! The member calls, `--force-new-cluster`, and members that change their name or URL.
+//! Tests of the membership RPCs, of `--force-new-cluster`, and of changing a member's name or URL.
 
+use crate::common::assert_has;
 use crate::common::members::{Members, id};
 use crate::common::script::Session;
-use crate::common::{assert_has, until};
+use quorate_testbed::FailureDetection;
 use serde_json::Value;
 use std::fs;
 
 const JOINS: &str = "--initial-cluster-state=existing";
 const TOO_FEW: &str = "2 re-configuration failed due to not enough started members";
 
-/// Returns the new id.
+/// Calls MemberAdd with the peer URL of `member`, and returns the assigned member ID.
 fn add(members: &Members, session: &Session, member: u16, is_learner: bool) -> String {
     let url = members.url(100 + member);
     let call = format!("MemberAdd {{peerURLs: ['{url}'], isLearner: {is_learner}}}");
@@ -36,10 +37,12 @@ fn wipe(members: &Members, member: u16) {
 
 #[test]
 fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
-    let mut members = Members::new(1, "--quorate quorum.fetch.timeout.ms=2000").started();
+    let mut members = Members::new(1, "")
+        .detection(FailureDetection::Fixed)
+        .started();
     let mut first = members.session(0);
     let (first_id, second) = (own_id(&members, 0), add(&members, &first, 1, false));
-    // An added voter counts only once it runs.
+    // An added voter does not count toward the quorum until it has started.
     first.run(&format!(
         "puts a
          MemberRemove {{ID: {first_id}}} => {TOO_FEW}
@@ -72,7 +75,7 @@ fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
     assert!(members.end_of(leader));
     members.start(leader);
     assert!(members.end_of(leader));
-    let log = members.log(&format!("m{leader}"));
+    let log = members.log(leader);
     assert_eq!(
         log.matches("has been permanently removed from the cluster")
             .count(),
@@ -91,10 +94,13 @@ fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
 
 #[test]
 fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Fixed)
+        .started();
     let ([old, other], mut session) = ([2, 1].map(|one| own_id(&members, one)), members.session(0));
     members.kill(2);
     wipe(&members, 2);
+    // The outage outlasts the fetch timeout, after which the member counts as unreachable.
     session.run(&format!(
         "until puts a
          pause 3000
@@ -103,16 +109,13 @@ fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
     ));
     join(&mut members, 2);
     assert!(!members.end_of(2));
-    members.wait_for_log("m2", "Run `etcdctl member add m2");
+    members.wait_for_log(2, "Run `etcdctl member add m2");
     let new = add(&members, &session, 2, false);
     join(&mut members, 2);
     assert!(own_id(&members, 2) == new && new != old);
     members.session(2).run("until status {} => {isLearner: ~}");
-    members.wait_for_log(
-        "m2",
-        "established TCP streaming connection with remote peer",
-    );
-    // It loses its disk again, and a promotion is enough.
+    members.wait_for_log(2, "established TCP streaming connection with remote peer");
+    // After a second disk loss, MemberPromote alone makes the member a voter again.
     members.kill(2);
     wipe(&members, 2);
     join(&mut members, 2);
@@ -124,20 +127,21 @@ fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
 
 #[test]
 fn a_member_that_was_removed_while_it_was_down_ends_and_serves_nothing() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     let id = own_id(&members, 2);
     members.kill(2);
-    fs::remove_file(members.path("m2.log")).unwrap();
     (members.session(0)).run(&format!("until MemberRemove {{ID: {id}}}"));
     members.start(2);
     assert!(members.end_of(2));
-    let log = members.log("m2");
+    let log = members.cluster.log_since_start(2);
     assert!(log.contains("permanently removed") && !log.contains("ready to serve"));
 }
 
 #[test]
 fn a_first_member_that_never_ran_is_listed_and_can_be_removed() {
-    let mut members = Members::new(3, "");
+    let mut members = Members::new(3, "").detection(FailureDetection::Fixed);
     (0..2).for_each(|member| members.start(member));
     let mut session = members.session(0);
     let absent = i64::from_str_radix(&id(2).to_string(), 16).unwrap();
@@ -172,6 +176,7 @@ fn an_added_learner_stays_listed_while_it_is_down() {
     join(&mut members, 1);
     members.session(1);
     members.kill(1);
+    // The outage outlasts the 10 s after which a silent learner that nobody added is unlisted.
     session.run(&format!(
         "pause 11500
          members {{}} => {{members: [{{}}, {{}}]}}
@@ -181,10 +186,12 @@ fn an_added_learner_stays_listed_while_it_is_down() {
 
 #[test]
 fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Fixed)
+        .started();
     let (id, moved) = (own_id(&members, 2), members.url(110));
     (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{moved}']}}"));
-    until("the note", || members.log("m2").find("from its next start"));
+    members.wait_for_log(2, "from its next start");
     members.stop(2);
     let swapped = format!(
         "{} --data-dir=m2.etcd",
@@ -208,8 +215,8 @@ fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
         .iter()
         .find(|one| one["ID"] == id);
     assert!(own.is_some_and(|own| own["name"] == "other" && own["peerURLs"][0] == moved));
-    // The others must reach it there.
-    until("its lead", || {
+    // Make the member the leader, to prove that its peers reach it at the new URL.
+    members.wait_for("its lead", || {
         let _ = (members.session(members.roles()[0])).call(&format!("move {{targetID: {id}}}"));
         (members.roles()[0] == 2).then_some(())
     });
@@ -218,14 +225,14 @@ fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
 
 #[test]
 fn an_only_member_with_a_wrong_url_is_updated_and_joined_without_a_restart() {
-    let mut members = Members::new(1, "");
+    let mut members = Members::new(1, "").detection(FailureDetection::Fixed);
     let wrong = members.url(100).replace("127.0.0.1", "127.0.0.9");
     members.flags = format!("--initial-advertise-peer-urls={wrong} --initial-cluster=m0={wrong}");
-    members.start(0);
+    members.start_all();
     let (id, right) = (own_id(&members, 0), members.url(100));
     (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{right}']}}"));
-    until("the second start", || {
-        members.log("m0").matches("ready to serve").nth(1).map(drop)
+    members.wait_for("the second start", || {
+        members.log(0).matches("ready to serve").nth(1).map(drop)
     });
     add(&members, &members.session(0), 1, false);
     join(&mut members, 1);
@@ -234,15 +241,17 @@ fn an_only_member_with_a_wrong_url_is_updated_and_joined_without_a_restart() {
 
 #[test]
 fn a_member_that_was_down_does_not_undo_an_update() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     let (id, right) = (own_id(&members, 2), members.url(102));
     let update = |url: &str| format!("until MemberUpdate {{ID: {id}, peerURLs: ['{url}']}}");
     (members.session(2)).run(&update(&right.replace("127.0.0.1", "127.0.0.9")));
     members.stop(2);
     members.session(0).run(&update(&right));
     members.start(2);
-    until("its second start", || {
-        members.log("m2").matches("ready to serve").nth(2).map(drop)
+    members.wait_for("its second start", || {
+        members.log(2).matches("ready to serve").nth(2).map(drop)
     });
     let list = members.session(0).call("members {linearizable: true}");
     assert_has(&list.unwrap().to_string(), &right);
@@ -250,7 +259,9 @@ fn a_member_that_was_down_does_not_undo_an_update() {
 
 #[test]
 fn members_that_all_move_at_once_find_each_other() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     for member in 0..3 {
         let (id, moved) = (own_id(&members, member), members.url(110 + member));
         (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{moved}']}}"));
@@ -266,7 +277,9 @@ fn members_that_all_move_at_once_find_each_other() {
 
 #[test]
 fn peers_turn_to_https_one_at_a_time() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     members.write_certificates();
     let tls = "--peer-cert-file=cert.pem --peer-key-file=key.pem --peer-trusted-ca-file=ca.pem";
     let urls = [100, 101, 102].map(|port| members.url(port).replace("http", "https"));
@@ -292,54 +305,65 @@ fn an_added_member_that_starts_as_a_first_one_is_told_what_to_do() {
     members.count = 2;
     members.start(1);
     assert!(!members.end_of(1));
-    members.wait_for_log("m1", "--initial-cluster-state=existing");
+    members.wait_for_log(1, "--initial-cluster-state=existing");
 }
 
 #[test]
 fn a_refused_removal_does_not_happen_later() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Fixed)
+        .started();
     let [leader, dead, alive] = members.roles();
     let [dead_id, alive_id] = [dead, alive].map(|member| own_id(&members, member));
     let mut session = members.session(leader);
     members.kill(dead);
     session.run(&format!(
         "MemberRemove {{ID: {alive_id}}} => 14 unhealthy cluster
-         until MemberRemove {{ID: {dead_id}}}
-         pause 1000
-         members {{}} => {{members: [{{isLearner: ~}}, {{isLearner: ~}}]}}"
+         until MemberRemove {{ID: {dead_id}}}"
     ));
+    // The leader retries all pending changes in each pass. Two later removals span a whole pass.
+    for member in [3, 4] {
+        let learner = add(&members, &session, member, true);
+        session.run(&format!("MemberRemove {{ID: {learner}}}"));
+    }
+    session.run("members {} => {members: [{isLearner: ~}, {isLearner: ~}]}");
 }
 
 #[test]
 fn old_members_do_not_start_beside_a_forced_cluster_but_those_that_run_stay() {
-    let mut members = Members::new(3, "").started();
-    members.running.clear();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
+    members.kill_all();
     "--force-new-cluster".clone_into(&mut members.flags);
     members.start(0);
     members.session(0).run("puts a");
     members.flags.clear();
     (1..3).for_each(|member| members.start(member));
-    assert_eq!(members.ends_of([1, 2]), [true; 2]);
     for member in 1..3 {
-        members.wait_for_log(&format!("m{member}"), "permanently removed");
+        assert!(members.end_of(member));
+        members.wait_for_log(member, "permanently removed");
     }
-    // The flag was a mistake. The old cluster serves again, and nothing takes its members away.
+    // Undo a mistaken `--force-new-cluster`. The old cluster serves again, and its members keep
+    // running when the forced member returns.
     members.kill(0);
     (1..3).for_each(|member| members.start(member));
     members.session(1).run("until puts b");
     members.start(0);
-    until("the error", || {
-        (members.log("m1") + &members.log("m2")).find("there are two clusters")
+    members.wait_for("the error", || {
+        (members.log(1) + &members.log(2)).find("there are two clusters")
     });
     (1..3).for_each(|member| members.session(member).run("get {key: b} => {kvs: [b]}"));
 }
 
 #[test]
 fn a_survivor_forces_a_new_cluster_once_the_others_have_stopped() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
     let id = own_id(&members, 0);
     members.session(0).run("puts a");
-    members.running.retain(|member, _| *member == 1);
+    members.cluster.kill_all(&[0, 2]).unwrap();
     "--force-new-cluster".clone_into(&mut members.flags);
     let refusal = members.run(&members.words(0)).unwrap_err();
     assert_has(&refusal, "so --force-new-cluster could split the quorum");
@@ -351,7 +375,7 @@ fn a_survivor_forces_a_new_cluster_once_the_others_have_stopped() {
     ));
     let revision = text(&session.call("put {key: b}").unwrap()["header"]["revision"]);
     add(&members, &session, 1, true);
-    // The flag may stay. It then drops only the learners.
+    // A restart that still has `--force-new-cluster` only removes the learners.
     members.start(0);
     let mut session = members.session(0);
     session.run(&format!(
@@ -366,22 +390,23 @@ fn a_survivor_forces_a_new_cluster_once_the_others_have_stopped() {
 
 #[test]
 fn a_member_says_so_if_its_peers_have_become_another_cluster() {
-    let mut members = Members::new(3, "").started();
-    members.running.clear();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .started();
+    members.kill_all();
     for member in 0..2 {
         wipe(&members, member);
         members.start(member);
     }
     members.session(0);
     members.start(2);
-    until("the line", || {
-        members.log("m2").find(r#""error":"cluster ID mismatch""#)
-    });
+    members.wait_for_log(2, r#""error":"cluster ID mismatch""#);
 }
 
 #[test]
 fn the_alarm_corrupt_stops_all_changes_until_it_is_disarmed() {
     let frozen = "15 corrupt cluster";
+    // The pause outlasts the TTL of the lease.
     Members::new(1, "").started().session(0).run(&format!(
         "grant {{ID: 1, TTL: 2}}
          txn {{success: [{{put: {{key: a, lease: 1}}}}, {{put: {{key: b}}}}]}}

@@ -1,25 +1,26 @@
-//! The metrics have true values, and the probes list their checks.
+//! Tests of the Prometheus metrics and the health probes.
 
+use crate::common::assert_has;
 use crate::common::members::Members;
-use crate::common::{assert_has, until};
-use rustix::process::Signal;
+use quorate_testbed::FailureDetection;
 use std::collections::BTreeSet;
 
-/// `series` has its labels as the page shows them.
+/// Returns the value of a metric. `series` must include the labels exactly as `/metrics` prints
+/// them.
 fn value(members: &Members, member: u16, series: &str) -> Option<f64> {
     let (page, start) = (members.curl(member, "/metrics", ""), format!("{series} "));
     let found = page.lines().find_map(|line| line.strip_prefix(&start))?;
     Some(found.parse().unwrap())
 }
 
-/// As etcdctl prints it.
+/// Returns a member's ID in hexadecimal, as etcdctl prints it.
 fn id_of(members: &Members, member: u16) -> String {
     let status = members.session(member).call("status {}").unwrap();
     let id = status["header"]["member_id"].as_str().unwrap();
     format!("{:x}", id.parse::<u64>().unwrap())
 }
 
-/// The request is JSON.
+/// Sends a JSON request to member 0, and asserts that it succeeds.
 fn post(members: &Members, path: &str, request: &str) {
     let response = members.curl(0, &format!("/v3/{path}"), request);
     assert!(response.ends_with("200"), "{path}: {response}");
@@ -36,7 +37,7 @@ fn counters_follow_the_bytes_of_clients_and_the_writes_to_the_disk() {
             "etcd_disk_wal_fsync_duration_seconds_count",
             "etcd_disk_backend_commit_duration_seconds_count",
         ]
-        .map(|name| until(name, || value(&members, 0, name)))
+        .map(|name| members.wait_for(name, || value(&members, 0, name)))
     };
     let before = read();
     session.fill(10, 10_000);
@@ -70,14 +71,16 @@ fn counters_follow_the_bytes_of_clients_and_the_writes_to_the_disk() {
 
 #[test]
 fn a_hung_member_fails_on_the_leader_a_dead_one_on_all_and_a_removed_one_has_no_series() {
-    let mut members = Members::new(3, "").started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Fixed)
+        .started();
     let [leader, follower, victim] = members.roles();
     let id = id_of(&members, victim);
     let failures = format!("etcd_network_peer_sent_failures_total{{To=\"{id}\"}}");
     let trips = format!("etcd_network_peer_round_trip_time_seconds_count{{To=\"{id}\"}}");
     let grows = |members: &Members, member, series: &str| {
         let before = value(members, member, series).unwrap_or(0.0);
-        until(series, || {
+        members.wait_for(series, || {
             value(members, member, series).filter(|now| *now > before)
         });
     };
@@ -87,12 +90,12 @@ fn a_hung_member_fails_on_the_leader_a_dead_one_on_all_and_a_removed_one_has_no_
         (follower, "etcd_network_peer_received_bytes_total", 100e3),
         (follower, &trips, 1.0),
     ] {
-        until(series, || {
+        members.wait_for(series, || {
             value(&members, member, series).filter(|now| *now >= least)
         });
     }
-    members.running[&victim].signal(Signal::STOP);
-    until("a failure on a leader", || {
+    members.pause(victim);
+    members.wait_for("a failure on a leader", || {
         let mut both = [leader, follower].into_iter();
         both.find(|member| value(&members, *member, &failures) > Some(0.0))
     });
@@ -100,7 +103,7 @@ fn a_hung_member_fails_on_the_leader_a_dead_one_on_all_and_a_removed_one_has_no_
     grows(&members, follower, &failures);
 
     let remove = format!("{{\"ID\":{}}}", u64::from_str_radix(&id, 16).unwrap());
-    until("the end of its series", || {
+    members.wait_for("the end of its series", || {
         members.curl(leader, "/v3/cluster/member/remove", &remove);
         let page = members.curl(follower, "/metrics", "");
         (page.contains("{To=") && !page.contains(&id)).then_some(())
@@ -176,9 +179,9 @@ fn probes_list_their_checks_and_fail_on_an_alarm_unless_it_is_excluded() {
 
 #[test]
 fn without_a_quorum_only_the_linearizable_read_fails_and_the_metrics_are_there() {
-    let mut members = Members::new(3, "");
+    let mut members = Members::new(3, "").detection(FailureDetection::Default);
     members.start(0);
-    let page = until("the probe", || {
+    let page = members.wait_for("the probe", || {
         let page = members.curl(0, "/readyz?exclude=non_learner", "");
         page.ends_with("503").then_some(page)
     });
@@ -191,7 +194,7 @@ fn without_a_quorum_only_the_linearizable_read_fails_and_the_metrics_are_there()
     assert_has(&members.curl(0, "/health", ""), "RAFT NO LEADER");
     assert_has(&members.curl(0, "/health?serializable=true", ""), "200");
     assert_eq!(value(&members, 0, "etcd_server_has_leader"), Some(0.0));
-    until("the engine's metrics", || {
+    members.wait_for("the engine's metrics", || {
         value(&members, 0, "process_resident_memory_bytes")
     });
 }

@@ -1,4 +1,5 @@
-//! The store beside a plain list of all its revisions, and beside itself with another sweep.
+//! Randomized tests that compare the store with a simple reference model, and with copies that free
+//! compacted versions at different rates.
 
 use crate::common::random::Random;
 use prost::Message;
@@ -37,9 +38,11 @@ fn no_outcome_size_or_saved_byte_depends_on_the_sweep() {
             };
             let outcome = eager.apply(&command);
             eager.keys.sweep(u64::MAX);
+            eager.check_invariants();
             slow.keys.sweep(random.below(3) as u64);
             for other in [&mut slow, &mut lazy] {
                 assert_eq!(other.apply(&command), outcome, "seed {seed}");
+                other.check_invariants();
                 assert_eq!(other.bytes(), eager.bytes(), "seed {seed}");
                 assert!(saved(other) == saved(&eager), "seed {seed}");
             }
@@ -53,7 +56,7 @@ fn no_outcome_size_or_saved_byte_depends_on_the_sweep() {
     }
 }
 
-/// All versions of each key that were ever written.
+/// A reference model of the store, which keeps every version of every key.
 #[derive(Default)]
 struct Model(BTreeMap<Vec<u8>, Vec<KeyValue>>);
 
@@ -92,7 +95,7 @@ fn key(number: i64) -> Vec<u8> {
     format!("k{number:05}").into()
 }
 
-/// Reads all pages of a random list.
+/// Lists a key range with a random revision and page size, and compares each page with the model.
 fn check_list(keys: &Keys, model: &Model, random: &mut Random, interval: Interval<'_>) {
     let first = keys.compacted.max(1);
     let mut range = RangeRequest {
@@ -144,7 +147,7 @@ fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interv
     assert!(events == wanted);
 }
 
-/// Enough keys for a tree of three levels, which grows and shrinks.
+/// Uses enough keys to grow the B+ tree to three levels, and then shrinks it again.
 #[test]
 fn lists_counts_and_watches_agree_with_a_plain_model() {
     for seed in 0..2 {
@@ -165,6 +168,7 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
                 keys.compact(keys.revision - random.below(100));
             }
             keys.sweep(random.below(3000) as u64);
+            keys.check_invariants();
             for length in [0, 5, 4000] {
                 let first = random.below(3000) * i64::from(random.below(3) > 0);
                 let end = if length > 0 {
@@ -184,6 +188,7 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
         }
         keys.compact(keys.revision);
         keys.sweep(u64::MAX);
+        keys.check_invariants();
         assert_eq!((keys.live(), keys.scan_steps()), (1, 2));
     }
 }

@@ -1,10 +1,11 @@
-//! Backups, import and export. `judges` does the same with a real etcd.
+//! Tests of backup, restore, import and export. The `judges` tests repeat them with a real etcd.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, block_on, until};
+use crate::common::{assert_has, block_on, pause};
 use quorate_etcd::api::messages::*;
 use quorate_etcd::state::store::{Lease, Store};
 use quorate_etcd::transfer::leases::Leases;
+use quorate_testbed::FailureDetection;
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -32,7 +33,7 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
     }
     let (mut file, new): (Vec<u8>, _) = (
         parts.into_iter().flat_map(|part| part.blob).collect(),
-        Members::new(3, ""),
+        Members::new(3, "").detection(FailureDetection::Default),
     );
     fs::write(new.path("sound"), &file).unwrap();
     file[50] ^= 1;
@@ -69,6 +70,8 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
         members.run(command.trim_end()).unwrap();
         restored_revision(&members.started(), 0)
     };
+    // A restore derives its first revision from the clock, at 250,000 revisions per second.
+    pause(1000);
     assert!((first + 250_000..1 << 53).contains(&again("")));
     assert_eq!(again("--bump-revision 500"), 504);
     assert_eq!(again("--bump-revision 0"), 4);
@@ -133,6 +136,7 @@ fn an_export_renews_its_leases_until_it_ends() {
                 serial: 0,
             })
             .await?;
+        // The simulated export outlasts the TTL.
         tokio::time::sleep(Duration::from_secs(5)).await;
         Ok(())
     };
@@ -166,7 +170,7 @@ fn an_import_that_freezes_loses_no_acknowledged_write() {
     ));
 }
 
-/// Passes one connection on to `port`, until the client sends a Txn with the value `stall`.
+/// Proxies one connection to `port`, and stops forwarding requests once one contains `stall`.
 fn stalling_relay(listener: TcpListener, port: u16) {
     let (mut client, _) = listener.accept().unwrap();
     let mut server = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -196,13 +200,13 @@ fn a_failure_or_a_signal_ends_only_the_own_alarm() {
         let (port, name) = (target.port(0), format!("export{number}"));
         thread::spawn(move || stalling_relay(listener, port));
         let words = export(&target.url(number));
-        let mut process = old.spawn(&name, &mut old.command(&old.program, &words));
-        until("the freeze", || old.log(&name).find(" is frozen"));
+        let mut process = old.spawn_tool(&name, &mut old.command(&old.program, &words));
+        old.wait_for("the freeze", || old.tool_log(&name).find(" is frozen"));
         source.run("del {key: a} => 15 corrupt cluster");
-        process.signal(signal);
-        assert!(!process.0.wait().unwrap().success());
+        process.signal(signal).unwrap();
+        assert!(!process.wait().unwrap().success());
         let undo = format!("etcdctl --endpoints {} alarm disarm", old.url(0));
-        assert_has(old.log(&name).lines().next().unwrap(), &undo);
+        assert_has(old.tool_log(&name).lines().next().unwrap(), &undo);
         source.run(is_thawed);
     }
     let said = target.run(&format!("freeze --endpoint {}", target.url(0)));

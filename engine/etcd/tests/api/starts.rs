@@ -1,11 +1,12 @@
-//! Flags, variables, directories and certificates.
+//! Tests of startup: flags, environment variables, data directories and certificates.
 
-use crate::common::members::{Members, id};
+use crate::common::members::{Members, engine_flag, id};
 use crate::common::script::Session;
-use crate::common::{PROGRAM, assert_has, block_on, until};
+use crate::common::{PROGRAM, assert_has, block_on};
 use quorate_etcd::start::flags::Flags;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
+use quorate_testbed::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
 use std::fs;
 
 #[test]
@@ -55,7 +56,7 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
             cause,
         );
     }
-    assert_eq!(members.dir.path().read_dir().unwrap().count(), 0);
+    assert_eq!(members.cluster.directory().read_dir().unwrap().count(), 0);
     for name in [
         "ETCD_CIPHER_SUITE",
         "ETCD_CFG_TRUSTED_CA_FILE",
@@ -78,7 +79,7 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
 
 #[test]
 fn variables_and_a_file_count_and_tuning_gets_one_warning() {
-    let members = Members::new(1, "");
+    let mut members = Members::new(1, "");
     let file = format!(
         "\u{feff}listen-peer-urls: {}\r\nsnapshot-count: 5\r\n",
         members.url(100)
@@ -88,32 +89,29 @@ fn variables_and_a_file_count_and_tuning_gets_one_warning() {
         file + "socket-options: {}\r\npeer-transport-security:\r\n  auto-tls: false\r\n",
     )
     .unwrap();
-    let mut command = members.command(PROGRAM, "--config-file etcd.yml --heartbeat-interval 50");
-    let _process = members.spawn(
-        "own",
-        command.env("ETCD_LISTEN_CLIENT_URLS", members.url(0)),
-    );
+    let skip = engine_flag(SKIP_BOOTSTRAP_WAIT);
+    let words = format!("--config-file etcd.yml --heartbeat-interval 50 {skip}");
+    let mut command = members.command(PROGRAM, &words);
+    members.spawn(0, command.env("ETCD_LISTEN_CLIENT_URLS", members.url(0)));
     members
         .session(0)
         .run("members {} => {members: [{name: default}]}");
-    members.wait_for_log(
-        "own",
-        "no effect here: --heartbeat-interval, snapshot-count\n",
-    );
+    let warning = "no effect here: --heartbeat-interval, snapshot-count\n";
+    members.wait_for("the warning", || members.log(0).find(warning));
     assert!(fs::exists(members.path("default.etcd")).unwrap());
 }
 
 #[test]
 fn a_member_with_peer_port_0_serves_without_listening_first_and_restarts() {
-    let members = Members::new(1, "");
-    // With this timeout, an empty member would listen for ten minutes.
+    let mut members = Members::new(1, "");
+    // With this timeout, the usual wait before bootstrap would take ten minutes.
     let words = format!(
         "--listen-client-urls {} --listen-peer-urls http://127.0.0.1:0 \
          --quorate quorum.fetch.timeout.ms=600000",
         members.url(0)
     );
     for step in ["puts a", "get {key: a} => {kvs: [a]}"] {
-        let _process = members.spawn("own", &mut members.command(PROGRAM, &words));
+        members.spawn(0, &mut members.command(PROGRAM, &words));
         members.session(0).run(step);
         assert_has(
             &members.curl(0, "/metrics", ""),
@@ -129,19 +127,18 @@ fn a_member_with_peer_port_0_serves_without_listening_first_and_restarts() {
 
 #[test]
 fn members_that_wait_for_all_say_for_whom() {
-    let mut members = Members::new(3, "--quorate quorum.founding=all");
+    let mut members =
+        Members::new(3, "--quorate quorum.founding=all").detection(FailureDetection::Default);
     members.start(0);
     members.start(1);
     let awaited = format!("waiting for {}@127.0.0.1:{}: ", id(2), members.port(102));
-    until("the line", || {
-        members.log("m0").contains(&awaited).then_some(())
-    });
+    members.wait_for_log(0, &awaited);
     members.start(2);
     members.session(2).run("puts a");
 }
 
 #[test]
-#[should_panic(expected = "a member has ended")]
+#[should_panic(expected = "node 0 exited while waiting")]
 fn a_test_whose_member_ends_fails_at_once() {
     Members::new(1, "--quota-backend-bytes=wrong").started();
 }
@@ -159,7 +156,10 @@ fn a_directory_of_etcd_stays_untouched() {
 
 #[test]
 fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
-    let mut members = Members::new(3, "").secured().started();
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .secured()
+        .started();
     let strangers = Members::new(1, "").secured();
     for files in [Files::default(), strangers.tls.clone()] {
         let client = block_on(Client::connect(
@@ -175,7 +175,8 @@ fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
                 .is_err()
         );
     }
-    // The running members must take the new files, for clients and for the restarted peer.
+    // The running members must reload the certificates, both for clients and for the restarted
+    // peer.
     members.write_certificates();
     members.session(1).run("puts a");
     members.stop(0);
@@ -206,28 +207,26 @@ fn an_expired_certificate_is_refused_and_keeps_no_old_authority() {
         block_on(Client::connect(&members.url(0), files))
             .and_then(|client| Session::new(client).call("status {}"))
     };
-    until("the refusal", || status(&files).err());
+    members.wait_for("the refusal", || status(&files).err());
     status(&Files {
         authority: files.authority,
         ..strangers.tls.clone()
     })
     .unwrap();
-    until("the warning", || {
-        members.log("m0").find("cert.pem has expired")
-    });
+    members.wait_for_log(0, "cert.pem has expired");
 }
 
 #[test]
 fn a_lone_member_that_wants_certificates_closes_its_default_peer_port() {
-    let members = Members::new(1, "").secured();
-    // The test must not take the real default.
+    let mut members = Members::new(1, "").secured();
+    // The engine's listener is overridden so that the test does not bind etcd's default peer port.
     let (client, peer) = (members.url(0), members.port(100));
     let words = format!(
         "--listen-client-urls {client} --cert-file cert.pem --key-file key.pem \
          --trusted-ca-file ca.pem --initial-advertise-peer-urls http://127.0.0.1:{peer} \
          --quorate listeners=CONTROLLER://127.0.0.1:{peer}"
-    );
-    let _process = members.spawn("own", &mut members.command(PROGRAM, &words));
+    ) + &engine_flag(SKIP_BOOTSTRAP_WAIT);
+    members.spawn(0, &mut members.command(PROGRAM, &words));
     members.session(0).run("puts a");
     let peers = [("127.0.0.1".to_owned(), peer)];
     let connect = quorate_client::Client::connect(&peers, quorate_client::ListenerKind::Controller);
@@ -255,11 +254,13 @@ fn the_variables_of_bitnami_start_a_member_and_their_values_stay_out_of_the_log(
     let names = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR ROOT_PASSWORD EXTRA_AUTH_FLAGS ON_K8S \
         INIT_SNAPSHOT_FILENAME INIT_SNAPSHOTS_DIR BASE_DIR DAEMON_USER CFG_LOG_LEVEL";
     let variables = || (names.split(' ')).map(|name| (format!("ETCD_{name}"), "hidden".to_owned()));
-    let mut command = members.command(PROGRAM, &members.words(0));
-    let _process = members.spawn("own", command.envs(variables()));
+    let words = members.words(0) + &engine_flag(SKIP_BOOTSTRAP_WAIT);
+    let mut command = members.command(PROGRAM, &words);
+    members.spawn(0, command.envs(variables()));
     members.session(0).run("puts a");
-    until("the warning", || members.log("own").find("ETCD_CONF_FILE"));
-    assert!(!members.log("own").contains("hidden"));
+    members.wait_for_log(0, "ETCD_CONF_FILE");
+    members.stop(0);
+    assert!(!members.log(0).contains("hidden"));
     assert!(Flags::read(&[], variables()).unwrap().has_root_password());
     assert!(!Flags::default().has_root_password());
 }

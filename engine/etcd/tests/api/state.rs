@@ -1,27 +1,75 @@
-//! The state without a server.
+//! Tests of the state machine that run without a server.
 
 use crate::common::random::Random;
 use crate::common::script::message;
 use prost::Message;
+use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
 use quorate_etcd::api::error::Error;
 use quorate_etcd::api::interval::Interval;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::state::auth::{Auth, Role, User};
 use quorate_etcd::state::machine::Machine;
 use quorate_etcd::state::rights::{Access, Caller};
-use quorate_etcd::state::store::{Command, Store};
+use quorate_etcd::state::roster::{RosterChange, Seat};
+use quorate_etcd::state::store::{Announcement, Command, Store};
 use quorate_etcd::state::watches::{Progress, Watches};
+use std::io;
+
+/// The etcd state machine, with its invariants checked after every change to the store.
+#[derive(Default)]
+struct Checked(Machine);
+
+impl Checked {
+    fn check(&self) {
+        self.0.lock().store.check_invariants();
+    }
+}
+
+impl StateMachine for Checked {
+    const NAME: &'static str = Machine::NAME;
+    const VERSION: u16 = Machine::VERSION;
+    const OLDEST_VERSION: Option<u16> = Machine::OLDEST_VERSION;
+    type Output = <Machine as StateMachine>::Output;
+
+    fn apply(&mut self, batch: &Committed<'_>) -> io::Result<Self::Output> {
+        self.0.apply(batch).inspect(|_| self.check())
+    }
+
+    fn snapshot(&self) -> Option<Save> {
+        self.0.snapshot()
+    }
+
+    fn snapshot_as(&self, version: u16) -> Option<Save> {
+        self.0.snapshot_as(version)
+    }
+
+    fn restore(&mut self, snapshot: &mut Snapshot<'_>) -> io::Result<()> {
+        self.0.restore(snapshot).inspect(|()| self.check())
+    }
+
+    fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
+        self.0.on_backup_restored(offset).inspect(|()| self.check())
+    }
+
+    fn on_status(&mut self, status: &Status) {
+        self.0.on_status(status);
+    }
+
+    fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
+        self.0.on_request(request)
+    }
+}
 
 #[test]
 fn the_state_survives_the_simulator() {
     let seeds = std::env::var("SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
-    quorate_sim::simulate(0..seeds, Machine::default, |seed| {
+    quorate_sim::simulate(0..seeds, Checked::default, |seed| {
         let command = Random {
             seed,
             revision: (seed % 300) as i64,
         }
         .command();
-        // The simulator's frames are small.
+        // Larger commands do not fit into the simulator's frames.
         let fitting = Some(command).filter(|command| command.encoded_len() < 800);
         Command {
             quota: 50_000,
@@ -106,6 +154,7 @@ fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
         while let Some(from) = next {
             next = store.keys.repack(&from, 2000);
         }
+        store.check_invariants();
         assert!(store == before && store.bytes() == before.bytes());
         for (new, old) in store.keys.all().zip(before.keys.all()) {
             assert_eq!(new.is(old), old.mod_revision() >= before.keys.history_from);
@@ -132,4 +181,56 @@ fn a_stored_permission_with_an_empty_key_allows_nothing() {
     let auth = Auth::of(true, 1, vec![user], vec![role]);
     let checked = (auth.rights(&ann)).check_keys(Access::Read, Interval(b"a", b""));
     assert_eq!(checked, Err(Error::DENIED));
+}
+
+/// Returns a random membership command. IDs and URLs come from small sets, so they often collide.
+fn membership_command(random: &mut Random) -> Command {
+    let id = 1 + random.below(8) as u64;
+    let peer_urls = vec![format!("http://peer-{}:2380", random.below(12))];
+    let seat = Some(Seat {
+        id,
+        peer_urls: peer_urls.clone(),
+        wish: 1 + random.below(3) as i32,
+    });
+    let mut change = RosterChange {
+        learners_max: 2,
+        ..RosterChange::default()
+    };
+    match random.below(12) {
+        0 => change.remove = id,
+        1..4 => change.add = seat,
+        4 => change.set_wish = seat,
+        5 => change.set_urls = seat,
+        6..8 => change.settle = seat,
+        8 => return Command::with(|command| command.forget_member = id),
+        _ => {
+            let announcement = Announcement {
+                member: Some(MemberInfo {
+                    id,
+                    peer_urls,
+                    ..MemberInfo::default()
+                }),
+                cluster_id: 1,
+                follows_update: random.below(2) == 0,
+            };
+            return Command::with(|command| command.announce = Some(announcement.into()));
+        }
+    }
+    Command::with(|command| command.roster = Some(change.into()))
+}
+
+#[test]
+fn random_membership_commands_keep_the_member_list_consistent() {
+    for seed in 0..20 {
+        let mut random = Random { seed, revision: 1 };
+        let mut store = Store::default();
+        for _ in 0..200 {
+            let before = store.clone();
+            if store.apply(&membership_command(&mut random)).is_err() {
+                assert_eq!(store, before, "seed {seed}");
+            }
+            store.check_invariants();
+        }
+        assert!(!store.roster.removed.is_empty(), "seed {seed}");
+    }
 }

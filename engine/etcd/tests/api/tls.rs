@@ -1,11 +1,12 @@
-//! Cipher suites, self-signed certificates, revocation lists, allowed names and removed CAs.
+//! Tests of TLS: cipher suites, self-signed certificates, revocation, allowed names and CA removal.
 
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{assert_has, block_on, output, until};
+use crate::common::{assert_has, block_on, output};
 use quorate_etcd::api::messages::WatchResponse;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
+use quorate_testbed::FailureDetection;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
@@ -21,16 +22,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The CA of a cluster. It writes into the cluster's directory.
+/// A test CA, with the directory to which it writes certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>, PathBuf);
 
 impl Authority {
-    /// The members' certificate has the serial number 1, and the common name `cert`.
+    /// Creates a CA, an empty revocation list, and a certificate for the members with serial number
+    /// 1 and common name `cert`.
     fn of(members: &Members) -> Self {
         let mut own = CertificateParams::default();
         own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let issuer = CertifiedIssuer::self_signed(own, KeyPair::generate().unwrap()).unwrap();
-        let authority = Self(issuer, members.dir.path().to_owned());
+        let authority = Self(issuer, members.cluster.directory().to_owned());
         fs::write(members.path("ca.pem"), authority.0.pem()).unwrap();
         let own = authority.sign("cert", 1, "127.0.0.1", |_| {});
         fs::copy(own.key, members.path("key.pem")).unwrap();
@@ -38,7 +40,7 @@ impl Authority {
         authority
     }
 
-    /// Writes NAME.pem and NAME.key.
+    /// Issues a certificate for `host`, and writes it to `{name}.pem` and its key to `{name}.key`.
     fn sign(&self, name: &str, serial: u64, host: &str, edit: fn(&mut CertificateParams)) -> Files {
         let mut params = CertificateParams::new([host.to_owned()]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -87,7 +89,8 @@ fn connect(port: u16, client: &Arc<ClientConfig>) -> io::Result<(ClientConnectio
     Ok((connection, TcpStream::connect(("127.0.0.1", port))?))
 }
 
-/// Asks for a page. A later call with the same `client` resumes its session if it may.
+/// Requests `/health` over TLS and returns the kind of handshake. Calls that share `client` try to
+/// resume its TLS session.
 fn visit(port: u16, client: &Arc<ClientConfig>) -> io::Result<HandshakeKind> {
     let (connection, socket) = connect(port, client)?;
     let mut stream = StreamOwned::new(connection, socket);
@@ -96,7 +99,7 @@ fn visit(port: u16, client: &Arc<ClientConfig>) -> io::Result<HandshakeKind> {
     Ok(stream.conn.handshake_kind().unwrap())
 }
 
-/// Whether a port shakes hands with a client that offers only this suite.
+/// Returns whether a TLS handshake succeeds when the client offers only this cipher suite.
 fn takes_suite(members: &Members, port: u16, suite: &str) -> bool {
     let mut provider = default_provider();
     (provider.cipher_suites).retain(|one| one.suite().as_str() == Some(suite));
@@ -112,6 +115,31 @@ fn takes_suite(members: &Members, port: u16, suite: &str) -> bool {
 }
 
 #[test]
+fn a_client_certificate_in_the_ca_file_admits_itself_and_signs_no_other() {
+    let members = Members::new(1, "").secured();
+    let authority = Authority::of(&members);
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "app");
+    params.is_ca = IsCa::ExplicitNoCa;
+    let app = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let listed = Files {
+        cert: members.path("app.pem"),
+        key: members.path("app.key"),
+        authority: members.path("ca.pem"),
+        ..Files::default()
+    };
+    fs::write(&listed.cert, app.pem()).unwrap();
+    fs::write(&listed.key, app.key().serialize_pem()).unwrap();
+    fs::write(&listed.authority, authority.0.pem() + &app.pem()).unwrap();
+    let forged = Authority(app, authority.1).sign("root", 2, "127.0.0.1", |_| {});
+
+    let members = members.started();
+    visit(members.port(0), &client(&listed)).unwrap();
+    visit(members.port(0), &client(&forged)).unwrap_err();
+    members.wait_for_log(0, "which is not a CA");
+}
+
+#[test]
 fn cipher_suites_limit_tls_1_2_for_clients_and_peers() {
     let chacha = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
     for (allowed, takes_chacha) in [(chacha, true), ("TLS_AES_256_GCM_SHA384", false)] {
@@ -124,13 +152,15 @@ fn cipher_suites_limit_tls_1_2_for_clients_and_peers() {
             assert!(takes("TLS13_AES_128_GCM_SHA256"));
         }
         let warning = "left out: TLS_RSA_WITH_AES_128_CBC_SHA";
-        until("the warning", || members.log("m0").find(warning));
+        members.wait_for_log(0, warning);
     }
 }
 
 #[test]
 fn self_signed_certificates_form_a_cluster_and_stay_until_they_expire() {
-    let mut members = Members::new(2, "").secured();
+    let mut members = Members::new(2, "")
+        .detection(FailureDetection::Default)
+        .secured();
     members.flags = "--auto-tls --peer-auto-tls --self-signed-cert-validity 3".to_owned();
     let file = |side: &str, name: &str| format!("m0.etcd/fixtures/{side}/{name}.pem");
     let paths = ["client", "peer"].map(|side| members.path(&file(side, "cert")));
@@ -192,10 +222,10 @@ fn a_revoked_certificate_opens_no_port_also_with_an_old_session_or_a_damaged_lis
     );
 
     authority.revoke(&[2]);
-    until("the refusal", || visit(members.port(0), &user).err());
-    until("the cause", || members.log("m0").find("revoked"));
+    members.wait_for("the refusal", || visit(members.port(0), &user).err());
+    members.wait_for_log(0, "revoked");
     fs::write(members.path("crl"), "damaged").unwrap();
-    until("the warning", || members.log("m0").find("cannot use crl"));
+    members.wait_for_log(0, "cannot use crl");
     for port in [0, 1, 2].map(|number| members.port(number)) {
         visit(port, &user).unwrap_err();
         visit(port, &client(&members.tls)).unwrap();
@@ -234,19 +264,16 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
         ),
     ] {
         visit(members.port(0), &client(&files)).unwrap_err();
-        until(cause, || {
-            let log = members.log("m0");
-            let mut lines = log.lines().filter(|line| line.contains(cause));
-            (lines.any(|line| line.contains("rejected connection on client endpoint")))
-                .then_some(())
-        });
+        members
+            .cluster
+            .wait_for_log(0, &["rejected connection on client endpoint", cause]);
     }
     let plain = format!(
         "-s -m 30 --noproxy * {}",
         members.url(0).replace("https", "http")
     );
     output(&mut members.command("curl", &plain)).unwrap_err();
-    until("the cause", || members.log("m0").find("does not speak TLS"));
+    members.wait_for_log(0, "does not speak TLS");
 }
 
 #[test]
@@ -291,14 +318,14 @@ fn without_client_cert_auth_the_name_in_a_certificate_is_no_user() {
     );
 }
 
-/// Two CAs, both in `ca.pem`. The members' certificate is from the second.
+/// Creates two CAs and writes both to `ca.pem`. The second CA signs the members' certificate.
 fn old_and_new_authority(members: &Members) -> [Authority; 2] {
     let both = [(); 2].map(|()| Authority::of(members));
     fs::write(members.path("ca.pem"), both[0].0.pem() + &both[1].0.pem()).unwrap();
     both
 }
 
-/// A connection with a finished handshake. A read waits for 20 s.
+/// Opens a TLS connection with a read timeout of 20 s, and completes the handshake.
 fn open(port: u16, files: &Files) -> StreamOwned<ClientConnection, TcpStream> {
     let (mut connection, mut socket) = connect(port, &client(files)).unwrap();
     socket
@@ -353,18 +380,21 @@ fn a_removed_ca_and_a_revocation_end_their_connections_and_no_others() {
     assert_watch_ends(&mut watchers[1]);
     assert_ends(bob_peer);
     watchers[2].run("puts a \n events 2 => [{}, {}]");
-    members.wait_for_log("m0", "an open connection is closed");
-    members.wait_for_log("m0", "trusted: its certificate 03 is revoked");
+    members.wait_for_log(0, "an open connection is closed");
+    members.wait_for_log(0, "trusted: its certificate 03 is revoked");
 }
 
 #[test]
 fn a_member_leaves_a_peer_whose_listener_has_a_certificate_of_a_removed_ca() {
-    let mut members = Members::new(2, "").secured();
+    let mut members = Members::new(2, "")
+        .detection(FailureDetection::Fixed)
+        .secured();
     let [old, new] = old_and_new_authority(&members);
     old.sign("old", 2, "127.0.0.1", |_| {});
     fs::copy(members.path("ca.pem"), members.path("peers.pem")).unwrap();
     let flags = members.flags.clone();
-    // It calls with a certificate that stays trusted, so only the links to it must end.
+    // The client certificate of member 0 stays trusted, so only connections to that member must
+    // close.
     members.flags = flags
         .replace("peer-cert-file=cert.pem", "peer-cert-file=old.pem")
         .replace("peer-key-file=key.pem", "peer-key-file=old.key")
@@ -375,7 +405,5 @@ fn a_member_leaves_a_peer_whose_listener_has_a_certificate_of_a_removed_ca() {
     members.session(1).run("puts a");
 
     fs::write(members.path("peers.pem"), new.0.pem()).unwrap();
-    until("the end of the link", || {
-        members.log("m1").find("closing the connection to a peer")
-    });
+    members.wait_for_log(1, "closing the connection to a peer");
 }

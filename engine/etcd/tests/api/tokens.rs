@@ -1,14 +1,17 @@
-//! Simple tokens and JWT.
+//! Tests of simple auth tokens and JWTs.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output};
-use crate::users::{ann, guarded, root};
+use crate::common::{assert_has, block_on, output};
+use crate::users::{ann, root, start_with_auth, with_auth};
+use quorate_etcd::state::store::Lease;
+use quorate_etcd::transfer::leases::Leases;
+use quorate_testbed::FailureDetection;
 
 const INVALID: &str = "16 invalid auth token";
 
 #[test]
 fn a_simple_token_counts_on_each_member_until_its_password_or_user_is_gone() {
-    let mut members = guarded(3, "");
+    let mut members = start_with_auth(Members::new(3, "").detection(FailureDetection::Default));
     let (mut root, first) = (root(&members, 0), ann(&members, 0));
     let with_token = |members: &Members, member| {
         let mut session = members.session(member);
@@ -34,8 +37,9 @@ fn a_simple_token_counts_on_each_member_until_its_password_or_user_is_gone() {
 
 #[test]
 fn a_simple_token_ends_when_it_is_not_used() {
-    let members = guarded(1, "--auth-token-ttl=3");
+    let members = with_auth(1, "--auth-token-ttl=3");
     let mut session = ann(&members, 0);
+    // The pause outlasts the TTL of the token.
     session.run(&format!(
         "watch {{key: r}} \n pause 3100 \n get {{key: a}} => {INVALID}
          watch {{key: a}} => {{created: ~, watch_id: ~}}"
@@ -44,8 +48,25 @@ fn a_simple_token_ends_when_it_is_not_used() {
 }
 
 #[test]
+fn an_export_renews_its_leases_after_its_token_has_ended() {
+    let members = with_auth(1, "");
+    let mut target = members.session(0).client.clone();
+    block_on(target.stay_logged_in("ann:ann-secret")).unwrap();
+    let leases = Leases::at(&target);
+    let lease = Lease {
+        id: 2,
+        ttl: 600,
+        ..Lease::default()
+    };
+    block_on(leases.grant(&lease)).unwrap();
+    // Setting a password ends the user's tokens, even if the password stays the same.
+    root(&members, 0).run("UserChangePassword {Name: ann, password: ann-secret}");
+    block_on(leases.kept_alive(async { Ok(()) })).unwrap();
+}
+
+#[test]
 fn json_takes_a_token_with_or_without_bearer() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let session = ann(&members, 0);
     let token = session.client.metadata["token"].to_str().unwrap();
     for (header, status) in [
@@ -63,7 +84,7 @@ fn json_takes_a_token_with_or_without_bearer() {
     }
 }
 
-/// The keys are as openssl writes them.
+/// Generates RSA, ECDSA and Ed25519 key files with `openssl`.
 fn write_keys(members: &Members) {
     for words in [
         "genrsa -traditional -out rsa1.pem 2048",
@@ -78,7 +99,7 @@ fn write_keys(members: &Members) {
 
 #[test]
 fn a_signed_token_outlasts_a_restart_but_no_change_of_users_and_no_other_key() {
-    let mut members = guarded(1, "");
+    let mut members = with_auth(1, "");
     write_keys(&members);
     let mut older = None;
     for keys in [
@@ -141,7 +162,7 @@ fn wrong_options_of_jwt_stop_the_start() {
 fn a_signed_token_from_a_later_state_is_refused() {
     let key = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let flags = format!("--auth-token=jwt,priv-key={key},sign-method=HS256");
-    let [restored, later] = [0; 2].map(|_| guarded(1, &flags));
+    let [restored, later] = [0; 2].map(|_| with_auth(1, &flags));
     let mut session = restored.session(0);
     session.client.metadata = ann(&later, 0).client.metadata.clone();
     session.run("puts a");

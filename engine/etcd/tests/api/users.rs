@@ -1,21 +1,30 @@
-//! Users, roles and rights. Each fault of etcd's advisories has a test here or in `tls`.
+//! Tests of users, roles and permissions. Each bug in etcd's security advisories has a test here or
+//! in the `tls` module.
 
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{assert_has, output, until};
+use crate::common::{assert_has, output};
 use quorate_etcd::api::error::UNAVAILABLE;
 use quorate_etcd::api::messages::*;
+use quorate_testbed::FailureDetection;
 use std::fs;
 
 pub const DENIED: &str = "7 permission denied";
-/// Arguments of curl.
+/// The curl arguments that send a JSON Put request for the key `a` and print the HTTP status.
 const PUT: &str = r#"-s --noproxy * -w %{http_code} -d{"key":"YQ=="}"#;
 const WATCH_DENIED: &str =
     "'rpc error: code = PermissionDenied desc = etcdserver: permission denied'";
 
-/// `ann` may read and write the keys from `a` to before `b`, write `w`, and read `r`.
-pub fn guarded(count: u16, flags: &str) -> Members {
-    let members = Members::new(count, &format!("--bcrypt-cost=4 {flags}")).started();
+/// Creates a cluster and passes it to [`start_with_auth`].
+pub fn with_auth(count: u16, flags: &str) -> Members {
+    start_with_auth(Members::new(count, flags))
+}
+
+/// Starts a cluster, adds the users `root` and `ann`, and enables authentication. `ann` may read
+/// and write the key range `a..b`, write `w`, and read `r`.
+pub fn start_with_auth(mut members: Members) -> Members {
+    members.flags += " --bcrypt-cost=4";
+    members.start_all();
     members.session(0).run(
         "UserAdd {Name: root, password: root-secret}
          UserGrantRole {user: root, role: root}
@@ -43,7 +52,7 @@ pub fn ann(members: &Members, member: u16) -> Session {
 
 #[test]
 fn only_the_calls_for_anyone_work_without_a_login() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let (nobody, ann) = (members.session(0), ann(&members, 0));
     let for_root = "KV/Compact Cluster/MemberAdd Cluster/MemberPromote Cluster/MemberRemove \
         Cluster/MemberUpdate Maintenance/Defragment Maintenance/Hash Maintenance/HashKV \
@@ -66,7 +75,8 @@ fn only_the_calls_for_anyone_work_without_a_login() {
     for method in for_root.split(' ') {
         assert_has(&refusal(&ann, method), "permission denied");
     }
-    // So a new route must be added here. The seven others are Txn, Watch, two of Auth, and Health.
+    // This count fails if a new RPC is missing from the lists above. The seven unlisted RPCs are
+    // Txn, Watch, two of the Auth service and three of the Health service.
     let routes = members.curl(0, "/metrics", "");
     let named = for_root.split(' ').count() + for_users.split(' ').count();
     assert_eq!(
@@ -84,7 +94,7 @@ fn only_the_calls_for_anyone_work_without_a_login() {
 
 #[test]
 fn locks_and_elections_need_the_right_to_their_keys() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     ann(&members, 0).run(&format!(
         "lock {{name: x}} => {DENIED}
          unlock {{key: hidden}} => {DENIED}
@@ -99,7 +109,7 @@ fn locks_and_elections_need_the_right_to_their_keys() {
 
 #[test]
 fn a_txn_is_checked_in_both_branches_at_each_depth() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let mut ann = ann(&members, 0);
     for op in [
         "{get: {key: hidden}}",
@@ -125,7 +135,7 @@ fn a_txn_is_checked_in_both_branches_at_each_depth() {
 
 #[test]
 fn a_lease_shows_and_ends_no_forbidden_key() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     ann(&members, 0).run(&format!(
         "ttl {{ID: 1}} => {{grantedTTL: 600}}
          ttl {{ID: 1, keys: true}} => {DENIED}
@@ -142,7 +152,7 @@ fn a_lease_shows_and_ends_no_forbidden_key() {
 
 #[test]
 fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let mut ann = ann(&members, 0);
     ann.run(&format!(
         "watch {{key: r, end: \"\\0\"}} => {{canceled: true, cancel_reason: {WATCH_DENIED}}}
@@ -169,21 +179,21 @@ fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
 
 #[test]
 fn a_waiting_lock_that_loses_its_right_leaves_the_queue() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let (mut root, ann) = (root(&members, 0), ann(&members, 0));
     root.run("lock {name: alock}");
     let waiting = std::thread::spawn(move || ann.call("lock {name: alock}").unwrap_err());
     root.run(
         "until get {key: alock/, end: alock0} => {count: 2}
          UserRevokeRole {Name: ann, role: own}
-         until get {key: alock/, end: alock0} => {count: 1}",
+         until get {key: alock/, end: alock0} => {count: 1, kvs: [{create_revision: 4}]}",
     );
     assert_has(&waiting.join().unwrap().to_string(), "permission denied");
 }
 
 #[test]
 fn a_change_to_the_empty_password_locks_the_user_out() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     root(&members, 0).run("UserChangePassword {Name: ann}");
     for password in ["''", "ann-secret"] {
         let login = format!("Authenticate {{Name: ann, password: {password}}}");
@@ -194,9 +204,10 @@ fn a_change_to_the_empty_password_locks_the_user_out() {
 
 #[test]
 fn a_login_succeeds_while_the_same_password_is_set() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let mut root = root(&members, 0);
     let setter = std::thread::spawn(move || {
+        // The pacing lets logins complete between the changes.
         for _ in 0..40 {
             root.run("UserChangePassword {Name: ann, password: ann-secret} \n pause 20");
         }
@@ -210,7 +221,7 @@ fn a_login_succeeds_while_the_same_password_is_set() {
 
 #[test]
 fn a_lock_needs_its_whole_queue_before_it_writes() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let mut root = root(&members, 0);
     root.run("grant {ID: 2, TTL: 600}");
     root.run("RoleGrantPermission {Name: own, perm: {permType: READWRITE, key: x/2}}");
@@ -220,7 +231,7 @@ fn a_lock_needs_its_whole_queue_before_it_writes() {
 
 #[test]
 fn many_roles_cover_a_range_and_a_lease_together_unless_one_key_is_missing() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let (mut root, mut ann) = (root(&members, 0), ann(&members, 0));
     root.run("grant {ID: 2, TTL: 600}");
     for number in 10..40 {
@@ -245,12 +256,12 @@ fn many_roles_cover_a_range_and_a_lease_together_unless_one_key_is_missing() {
 
 #[test]
 fn a_watch_ends_when_its_right_does() {
-    let members = guarded(3, "");
+    let members = with_auth(3, "");
     let mut root = root(&members, 0);
     let mut watcher = ann(&members, 1);
     watcher.run("watch {key: r} \n watch {key: a}");
     root.run("RoleRevokePermission {role: own, key: r} \n puts r a");
-    // Clients resume their watches after this code, and then learn which of them are refused.
+    // After UNAVAILABLE, clients resume their watches and learn which of them are denied.
     let assert_ended = |watcher: &mut Session, cause| loop {
         match watcher.response() {
             Ok(response) => assert!(response.events.is_empty() && !response.canceled),
@@ -266,7 +277,8 @@ fn a_watch_ends_when_its_right_does() {
     root.run("puts other");
     let before = root.call("get {key: a}").unwrap()["header"]["revision"].clone();
     root.run("UserChangePassword {Name: ann, password: new} \n puts a");
-    // So a client resumes here, and neither repeats an event nor meets a Compact.
+    // A final progress notification lets the client resume without repeating an event or requesting
+    // a compacted revision.
     watcher.run(&format!("next => {{rev: {before}, events: ~}}"));
     assert_ended(&mut watcher, "invalid auth token");
     root.run("AuthDisable {}");
@@ -278,10 +290,8 @@ fn a_watch_ends_when_its_right_does() {
 
 #[test]
 fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
-    let mut members = guarded(
-        3,
-        "--quorate metadata.log.max.record.bytes.between.snapshots=65536",
-    );
+    let flags = "--quorate metadata.log.max.record.bytes.between.snapshots=65536";
+    let mut members = start_with_auth(Members::new(3, flags).detection(FailureDetection::Default));
     let [leader, away, _] = members.roles_as(|member| root(&members, member));
     members.kill(away);
     let mut writer = root(&members, leader);
@@ -290,7 +300,7 @@ fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
         "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
         0
     ));
-    until("a trimmed log", || {
+    members.wait_for("a trimmed log", || {
         writer.fill(10, 50_000);
         fs::metadata(&first).err()
     });
@@ -302,14 +312,14 @@ fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
     };
     members.start(away);
     check(&members, away);
-    members.wait_for_log(&format!("m{away}"), "loaded the snapshot");
-    members.running.clear();
+    members.wait_for_log(away, "loaded the snapshot");
+    members.kill_all();
     check(&members.started(), leader);
 }
 
 #[test]
 fn no_password_or_token_reaches_a_record_or_the_log() {
-    let mut members = guarded(1, "--log-level=debug");
+    let mut members = with_auth(1, "--log-level=debug");
     let mut root = root(&members, 0);
     root.run(
         "UserChangePassword {Name: ann, password: new-secret}
@@ -346,10 +356,27 @@ fn a_web_page_cannot_write() {
     members.session(0).run("get {key: a} => {kvs: ~}");
 }
 
+/// The member can refuse a call between the two frames in which curl sends its head and its body.
+#[test]
+fn curl_receives_each_early_refusal_over_http_2() {
+    let members = Members::new(1, "").secured().started();
+    let words = format!(
+        "{PUT} -S --http2 -HOrigin:http://page.example --cacert ca.pem --cert cert.pem \
+         --key key.pem {}/v3/kv/put",
+        members.url(0)
+    );
+    for _ in 0..50 {
+        assert_has(
+            &output(&mut members.command("curl", &words)).unwrap(),
+            "}403",
+        );
+    }
+}
+
 #[test]
 fn the_name_in_a_certificate_is_the_user_of_grpc_but_never_of_json() {
-    let members = Members::new(1, "--bcrypt-cost=4").secured().started();
-    // The name that rcgen gives each certificate.
+    let mut members = Members::new(1, "--bcrypt-cost=4").secured().started();
+    // This is rcgen's default common name.
     let name = "'rcgen self signed cert'";
     members.session(0).run(&format!(
         "UserAdd {{Name: root, password: root-secret}}
@@ -373,12 +400,21 @@ fn the_name_in_a_certificate_is_the_user_of_grpc_but_never_of_json() {
         &output(&mut members.command("curl", &words)).unwrap(),
         "empty\"}400",
     );
-    assert!(!members.log("m0").contains("anyone who reaches"));
+    // A timer logs the warning about an open peer port, but the metric shows its condition at once.
+    let words = format!(
+        "-sf --noproxy * --cacert ca.pem --cert cert.pem --key key.pem {}/metrics",
+        members.url(0)
+    );
+    let metrics = output(&mut members.command("curl", &words)).unwrap();
+    assert_has(&metrics, "etcd_debugging_auth_revision");
+    assert!(!metrics.contains("quorate_etcd_open_peer_port{"));
+    members.stop(0);
+    assert!(!members.log(0).contains("anyone who reaches"));
 }
 
 #[test]
 fn an_open_peer_port_is_named_once_authentication_is_enabled() {
-    let members = guarded(1, "");
+    let members = with_auth(1, "");
     let warning = format!("anyone who reaches {} can read", members.url(100));
-    until("the warning", || members.log("m0").find(&warning));
+    members.wait_for_log(0, &warning);
 }

@@ -1,67 +1,88 @@
-//! A cluster on loopback: ours, or one of etcd.
+//! Describes a cluster of etcd members by their flags. The testbed's `Cluster` runs the processes.
+//!
+//! Members are numbered from 0. Member `n` has the name `mn`, the data directory `mn.etcd`, the
+//! client port number `n` and the peer port number `100 + n`. A test may change the public fields
+//! of [`Members`] at any time, and later starts use the new values.
 
 use super::script::Session;
-use super::{MEMBERS, PROGRAM, block_on, output, until};
+use super::{PROGRAM, block_on, output};
 use quorate_client::ListenerKind;
 use quorate_etcd::api::error::Error;
 use quorate_etcd::start::cluster::node_id;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
-use quorate_testbed::{Network, PortBlock};
+use quorate_testbed::{
+    Cluster, FailureDetection, Network, Process, SKIP_BOOTSTRAP_WAIT, TOPIC, has_finished_bootstrap,
+};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use rustix::process::{Pid, Signal, kill_process};
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::process::{Child, Command};
-use tempfile::TempDir;
+use std::fmt::Display;
+use std::fs;
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
 
-/// It is killed with its value.
-pub struct Process(pub Child);
-
-impl Process {
-    pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.0), signal).unwrap();
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = (self.0.kill(), self.0.wait());
-        MEMBERS.with_borrow_mut(|members| members.retain(|pid| *pid != Pid::from_child(&self.0)));
-    }
-}
-
+/// A cluster of `quorate-etcd` or etcd processes on the loopback interface.
 pub struct Members {
-    pub running: BTreeMap<u16, Process>,
+    /// The harness, which identifies members by their numbers instead of their Raft node ids.
+    pub cluster: Cluster,
+    /// The path of the binary that members run.
     pub program: String,
-    /// Those in `--initial-cluster`.
+    /// The number of members in `--initial-cluster`.
     pub count: u16,
+    /// The test's own flags. They come last on the command line, so they take precedence.
     pub flags: String,
+    /// The TLS files that the test's clients use.
     pub tls: Files,
-    pub network: Option<Network>,
-    pub dir: TempDir,
-    ports: PortBlock,
+    network: Option<Network>,
+    detection: FailureDetection,
 }
 
+/// Formats an engine setting as a flag of `quorate-etcd`, with a leading space.
+pub fn engine_flag((key, value): (&str, &str)) -> String {
+    format!(" --quorate {key}={value}")
+}
+
+/// Unwraps a result of the harness. `unwrap` would escape the line breaks in the log tails.
+#[track_caller]
+fn or_panic<T>(result: Result<T, impl Display>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+/// Returns the Raft node id that `quorate-etcd` derives from a member's name.
 pub fn id(member: u16) -> i32 {
     node_id(&format!("m{member}"))
 }
 
 impl Members {
-    /// `REFERENCE` names an etcd to run in place of ours.
+    /// Describes a cluster without starting it. Failure detection is off, unless there is only one
+    /// member, which no other member could replace.
+    ///
+    /// The environment variable `REFERENCE` names an etcd binary to run instead of `quorate-etcd`.
     pub fn new(count: u16, flags: &str) -> Self {
         Self {
-            running: BTreeMap::new(),
+            cluster: or_panic(Cluster::new(env!("CARGO_TARGET_TMPDIR"), "m")),
             program: std::env::var("REFERENCE").unwrap_or(PROGRAM.to_owned()),
             count,
             flags: flags.to_owned(),
             tls: Files::default(),
             network: None,
-            dir: TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap(),
-            ports: PortBlock::acquire().unwrap(),
+            detection: if count == 1 {
+                FailureDetection::Default
+            } else {
+                FailureDetection::Off
+            },
         }
     }
 
+    /// Chooses how members detect failures. etcd and older releases always use their defaults.
+    pub fn detection(mut self, detection: FailureDetection) -> Self {
+        self.detection = detection;
+        self
+    }
+
+    /// Routes peer traffic through relays, so that [`Self::cut_off`] can partition the cluster.
     pub fn relayed(mut self) -> Self {
         let network = Network::default();
         (0..self.count).for_each(|member| {
@@ -73,7 +94,7 @@ impl Members {
         self
     }
 
-    /// Clients and peers need certificates.
+    /// Enables mutual TLS for clients and peers.
     pub fn secured(mut self) -> Self {
         self.write_certificates();
         for side in ["", "peer-"] {
@@ -85,7 +106,7 @@ impl Members {
         self
     }
 
-    /// Each call makes a new authority.
+    /// Creates a new CA and a certificate signed by it, in `ca.pem`, `cert.pem` and `key.pem`.
     pub fn write_certificates(&self) {
         let (mut own, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
         own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -104,18 +125,77 @@ impl Members {
         }
     }
 
+    /// Calls [`Self::start_all`] and returns the cluster.
     pub fn started(mut self) -> Self {
-        (0..self.count).for_each(|member| self.start(member));
-        (0..self.count).for_each(|member| drop(self.session(member)));
+        self.start_all();
         self
     }
 
+    /// Starts or restarts all members, and waits until they serve and have finished bootstrap.
+    pub fn start_all(&mut self) {
+        let is_new = (0..self.count).all(|member| !self.cluster.was_started(member.into()));
+        if is_new && self.runs_this_build() {
+            self.start_without_bootstrap_wait();
+        } else {
+            (0..self.count).for_each(|member| self.start_with(member, ""));
+        }
+        for member in 0..self.count {
+            self.session(member);
+            if self.runs_this_build() {
+                self.wait_for_bootstrap(member);
+            }
+        }
+    }
+
+    /// Returns `false` for etcd and for older releases, which reject some of our settings.
+    fn runs_this_build(&self) -> bool {
+        self.program == PROGRAM
+    }
+
+    fn start_without_bootstrap_wait(&mut self) {
+        // The lowest node id requests votes immediately, so it starts once the others listen.
+        let mut others = Vec::from_iter(0..self.count);
+        others.sort_by_key(|member| id(*member));
+        let candidate = others.remove(0);
+        let flag = engine_flag(SKIP_BOOTSTRAP_WAIT);
+        for member in &others {
+            self.start_with(*member, &flag);
+        }
+        for member in others {
+            self.wait_for_peer_port(member);
+        }
+        self.start_with(candidate, &flag);
+    }
+
+    /// Waits until a member accepts connections from its peers.
+    pub fn wait_for_peer_port(&self, member: u16) {
+        let address = ("127.0.0.1", self.port(self.peer_listener(member)));
+        self.wait_for("the peer port", || TcpStream::connect(address).ok());
+    }
+
+    /// Waits until a member has stored which cluster it belongs to. It serves clients earlier.
+    fn wait_for_bootstrap(&self, member: u16) {
+        let log_dir = self.path(&format!("m{member}.etcd/{TOPIC}-0"));
+        self.wait_for(&format!("member {member} finishes bootstrap"), || {
+            self.cluster
+                .log_since_start(member.into())
+                .find("ready to serve client requests")?;
+            has_finished_bootstrap(log_dir.as_ref()).then_some(())
+        });
+        self.cluster.barrier(member.into());
+    }
+
+    /// Returns the port number on which a member listens for peers, behind its relay if it has one.
+    fn peer_listener(&self, member: u16) -> u16 {
+        member + if self.network.is_some() { 150 } else { 100 }
+    }
+
     pub fn path(&self, name: &str) -> String {
-        self.dir.path().join(name).display().to_string()
+        self.cluster.directory().join(name).display().to_string()
     }
 
     pub fn port(&self, number: u16) -> u16 {
-        self.ports.base() + number
+        self.cluster.base_port() + number
     }
 
     pub fn url(&self, number: u16) -> String {
@@ -134,78 +214,106 @@ impl Members {
             .join(",")
     }
 
-    /// It runs in the directory of this cluster.
+    /// Builds a command that runs in the cluster's directory, with `words` split into arguments.
     pub fn command(&self, program: &str, words: &str) -> Command {
         let mut command = Command::new(program);
         command
-            .current_dir(&self.dir)
+            .current_dir(self.cluster.directory())
             .args(words.split_whitespace());
         command
     }
 
+    /// Runs `quorate-etcd` with these arguments until it exits, and returns its output.
     pub fn run(&self, words: &str) -> Result<String, String> {
         output(&mut self.command(PROGRAM, words))
     }
 
-    /// The flags of a member.
+    /// Returns the command-line flags of a member, separated by spaces.
     pub fn words(&self, member: u16) -> String {
         let cluster: Vec<_> = (0..self.count)
             .map(|one| format!("m{one}={}", self.url(100 + one)))
             .collect();
-        let [client, peer, listener] = [0, 100, if self.network.is_some() { 150 } else { 100 }]
-            .map(|first| self.url(first + member));
+        let [client, peer, listener] =
+            [member, 100 + member, self.peer_listener(member)].map(|number| self.url(number));
         let mut words = format!(
             "--name m{member} --listen-client-urls {client} --advertise-client-urls {client} \
              --listen-peer-urls {listener} --initial-advertise-peer-urls {peer} \
              --initial-cluster {}",
             cluster.join(",")
         );
-        if self.program == PROGRAM {
+        if self.runs_this_build() {
             words += " --quorate internal.metadata.log.segment.bytes=1048576";
-            words += if self.count == 1 {
-                " --quorate quorum.fetch.timeout.ms=100"
-            } else {
-                ""
-            };
+            words.extend(self.detection.settings().iter().copied().map(engine_flag));
         }
         format!("{words} {}", self.flags)
     }
 
-    pub fn spawn(&self, name: &str, command: &mut Command) -> Process {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.path(&format!("{name}.log")))
-            .unwrap();
-        let child = command.stdout(log.try_clone().unwrap()).stderr(log).spawn();
-        let process = Process(child.unwrap());
-        if command.get_program() == &*self.program {
-            MEMBERS.with_borrow_mut(|members| members.push(Pid::from_child(&process.0)));
-        }
-        process
+    /// Runs a custom command as a member, after killing the member's previous process.
+    pub fn spawn(&mut self, member: u16, command: &mut Command) {
+        command.stdin(Stdio::null()).stdout(Stdio::null());
+        or_panic(self.cluster.spawn(member.into(), command));
     }
 
-    pub fn log(&self, name: &str) -> String {
+    /// Starts a process that is not a member. [`Self::tool_log`] returns its output.
+    pub fn spawn_tool(&self, name: &str, command: &mut Command) -> Process {
+        or_panic(self.cluster.spawn_tool(name, command))
+    }
+
+    pub fn tool_log(&self, name: &str) -> String {
         fs::read_to_string(self.path(&format!("{name}.log"))).unwrap()
     }
 
+    /// Returns everything that a member has logged, across all its starts.
+    pub fn log(&self, member: u16) -> String {
+        self.cluster.log(member.into())
+    }
+
+    /// Starts a member, or kills and restarts it, and does not wait until it serves.
     pub fn start(&mut self, member: u16) {
-        self.kill(member);
-        let process = self.spawn(
-            &format!("m{member}"),
-            &mut self.command(&self.program, &self.words(member)),
+        assert_ne!(
+            self.detection,
+            FailureDetection::Off,
+            "an election may need a timeout. Call detection() first"
         );
-        self.running.insert(member, process);
+        self.start_with(member, "");
     }
 
+    fn start_with(&mut self, member: u16, flags: &str) {
+        let words = format!("{flags} {}", self.words(member));
+        self.spawn(member, &mut self.command(&self.program, &words));
+    }
+
+    /// Returns the members that have a process, in ascending order.
+    pub fn running(&self) -> impl Iterator<Item = u16> {
+        self.cluster
+            .running()
+            .into_iter()
+            .map(|member| member as u16)
+    }
+
+    #[track_caller]
     pub fn kill(&mut self, member: u16) {
-        self.running.remove(&member);
+        or_panic(self.cluster.kill(member.into()));
     }
 
+    #[track_caller]
+    pub fn kill_all(&mut self) {
+        or_panic(self.cluster.kill_all(&self.cluster.running()));
+    }
+
+    /// Stops a member gracefully, and asserts that it exits with code 0.
+    #[track_caller]
     pub fn stop(&mut self, member: u16) {
-        let mut process = self.running.remove(&member).unwrap();
-        process.signal(Signal::TERM);
-        assert!(process.0.wait().unwrap().success());
+        or_panic(self.cluster.stop(member.into()));
+    }
+
+    /// Suspends a member with SIGSTOP until [`Self::resume`].
+    pub fn pause(&self, member: u16) {
+        or_panic(self.cluster.pause(member.into()));
+    }
+
+    pub fn resume(&self, member: u16) {
+        or_panic(self.cluster.resume(member.into()));
     }
 
     pub fn cut_off(&self, member: u16) {
@@ -219,9 +327,9 @@ impl Members {
         self.network.as_ref().unwrap().heal();
     }
 
-    /// Waits until the member serves.
+    /// Waits until a member serves requests, and returns a client session that is connected to it.
     pub fn session(&self, member: u16) -> Session {
-        until("a member", || {
+        self.wait_for("a member", || {
             let session =
                 Session::new(block_on(Client::connect(&self.url(member), &self.tls)).ok()?);
             match session.call("get {key: a, serializable: true}") {
@@ -231,36 +339,43 @@ impl Members {
         })
     }
 
-    /// `user` is `NAME:PASSWORD`.
+    /// Returns a session that is logged in as `user`, which has the form `NAME:PASSWORD`.
     pub fn session_of(&self, member: u16, user: &str) -> Session {
         let mut session = self.session(member);
         block_on(session.client.log_in(user)).unwrap();
         session
     }
 
-    /// A member may respond to a call before it has written the line.
+    /// Calls `poll` until it returns a value. Panics if a member exits or the wait times out.
     #[track_caller]
-    pub fn wait_for_log(&self, name: &str, part: &str) {
-        until(&format!("{part:?} in the log of {name}"), || {
-            self.log(name).find(part)
+    pub fn wait_for<T>(&self, what: &str, poll: impl FnMut() -> Option<T>) -> T {
+        or_panic(self.cluster.wait_for(what, poll))
+    }
+
+    /// Waits until a member has logged a line that contains `part`.
+    #[track_caller]
+    pub fn wait_for_log(&self, member: u16, part: &str) {
+        self.cluster.wait_for_log(member.into(), &[part]);
+    }
+
+    /// Waits until the first metric series that starts with `name` has reached `count` on a member.
+    #[track_caller]
+    pub fn wait_for_count(&self, member: u16, name: &str, count: u64) {
+        self.wait_for(name, || {
+            let page = self.curl(member, "/metrics", "");
+            let line = page.lines().find(|line| line.starts_with(name))?;
+            let value: u64 = line.rsplit_once(' ')?.1.parse().ok()?;
+            (value >= count).then_some(())
         });
     }
 
-    /// Waits until the member ends by itself, and returns whether its exit code is 0.
+    /// Waits until a member exits by itself, and returns whether its exit code is 0.
+    #[track_caller]
     pub fn end_of(&mut self, member: u16) -> bool {
-        self.ends_of([member]) == [true]
+        or_panic(self.cluster.wait_for_end(member.into())).success()
     }
 
-    /// The same for members that end in any order.
-    pub fn ends_of<const N: usize>(&mut self, members: [u16; N]) -> [bool; N] {
-        let processes = members.map(|member| self.running.remove(&member).unwrap());
-        for process in &processes {
-            MEMBERS.with_borrow_mut(|all| all.retain(|pid| *pid != Pid::from_child(&process.0)));
-        }
-        processes.map(|mut one| until("the member's end", || one.0.try_wait().unwrap()).success())
-    }
-
-    /// The leader, and the two members after it.
+    /// Waits for a leader, and returns its member number followed by those of the next two members.
     pub fn roles(&self) -> [u16; 3] {
         self.roles_as(|member| self.session(member))
     }
@@ -271,17 +386,17 @@ impl Members {
                 .call("status {}")
                 .is_ok_and(|status| status["leader"] == status["header"]["member_id"])
         };
-        let leader = until("a leader", || self.running.keys().copied().find(leads));
+        let leader = self.wait_for("a leader", || self.running().find(leads));
         [0, 1, 2].map(|step| (leader + step) % self.count)
     }
 
-    /// As `quorate quorum reassign`.
+    /// Replaces the voter set, as `quorate quorum reassign` does.
     pub fn reassign(&self, voters: &[u16]) {
         let (peer, ids) = (
             [("127.0.0.1".to_owned(), self.port(100 + voters[0]))],
             Vec::from_iter(voters.iter().copied().map(id)),
         );
-        until("the reassignment", || {
+        self.wait_for("the reassignment", || {
             block_on(async {
                 quorate_client::Client::connect(&peer, ListenerKind::Controller)
                     .await?
@@ -292,7 +407,8 @@ impl Members {
         });
     }
 
-    /// The body and the status of a request with HTTP/1.1. An empty `body` makes it a GET.
+    /// Sends an HTTP request to a member, and returns the response body followed by the status
+    /// code. The request is a GET if `body` is empty, and otherwise a POST.
     pub fn curl(&self, member: u16, path: &str, body: &str) -> String {
         let mut curl = self.command(
             "curl",
@@ -302,25 +418,5 @@ impl Members {
             ),
         );
         output(curl.args((!body.is_empty()).then(|| format!("-d{body}")))).unwrap_or_else(|cut| cut)
-    }
-}
-
-impl Drop for Members {
-    fn drop(&mut self) {
-        for entry in self
-            .dir
-            .path()
-            .read_dir()
-            .unwrap()
-            .flatten()
-            .filter(|_| std::thread::panicking())
-        {
-            if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".log") {
-                let log = self.log(name);
-                log.lines()
-                    .skip(log.lines().count().saturating_sub(8))
-                    .for_each(|line| eprintln!("{name}: {line}"));
-            }
-        }
     }
 }

@@ -1,16 +1,14 @@
-//! Members as processes, and clients for them.
-#![allow(dead_code)] // each test program uses a part
+//! Helpers that start etcd members and send requests to them.
+#![allow(dead_code)] // each test binary uses only some of the helpers
 
 pub mod frames;
 pub mod members;
 pub mod random;
 pub mod script;
 
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
-use std::cell::RefCell;
 use std::process::Command;
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_quorate-etcd");
 
@@ -20,41 +18,12 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     RUNTIME.block_on(work)
 }
 
+/// Sleeps for `ms` milliseconds. Use this only where elapsed time is an input of the test.
 pub fn pause(ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
 }
 
-thread_local! {
-    /// The members that the test on this thread has started, and not ended.
-    static MEMBERS: RefCell<Vec<Pid>> = const { RefCell::new(Vec::new()) };
-}
-
-/// A member that has ended, and whose end the test has not asked for.
-fn ended_member() -> Option<Pid> {
-    let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    let has_ended = |pid: &Pid| matches!(waitid(WaitId::Pid(*pid), look), Ok(Some(_)));
-    MEMBERS.with_borrow(|members| members.iter().copied().find(has_ended))
-}
-
-/// Fails at once if a member ends meanwhile, unless `find` waits for just that.
-#[track_caller]
-pub fn until<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    while start.elapsed() < Duration::from_secs(90) {
-        let ended = ended_member();
-        if let Some(found) = find() {
-            return found;
-        }
-        assert!(
-            ended.is_none(),
-            "a member has ended during the wait for {what}"
-        );
-        pause(50);
-    }
-    panic!("waited in vain for {what}");
-}
-
-/// The standard output of a command, or all output of its failure.
+/// Runs a command, and returns its stdout on success, or its stdout and stderr on failure.
 pub fn output(command: &mut Command) -> Result<String, String> {
     let done = command
         .output()

@@ -1,9 +1,15 @@
-//! Calls over gRPC, written as lines of text.
+//! A small script language for sending gRPC requests and checking their responses.
 //!
-//! A line is `CALL REQUEST => PATTERN`, both in YAML, with texts for bytes. A pattern names only
-//! some fields: `~` is an absent one, `rev` is the header's revision, and a text stands for an item
-//! with that key. An error is `CODE TEXT`. `watch` sends on the one stream, and `next` reads it.
-//! The name of a user or a role is text and no bytes, so it is written `Name`.
+//! Each line has the form `CALL REQUEST => PATTERN`. The request and the pattern are YAML, with
+//! plain strings for byte fields. User and role names are not byte fields, so their key is written
+//! `Name`.
+//!
+//! A pattern lists only the fields that it checks. `~` matches an absent field, `rev` is the
+//! revision in the header, and a string matches an item with that key. An expected error is written
+//! `CODE TEXT`. A line without a pattern only has to succeed.
+//!
+//! A session has one watch stream. `watch` creates a watch on it, `next` reads one response,
+//! `events N` reads at least N events, and `quiet` asserts that no response is pending.
 
 use super::{block_on, pause};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -11,6 +17,7 @@ use quorate_etcd::api::error::Result;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::{Json, Message};
 use quorate_etcd::transfer::client::{Client, Stream};
+use quorate_testbed::{WAIT_LIMIT, poll_until};
 use serde_json::Value;
 use std::time::Duration;
 use yaml_rust2::{Yaml, YamlLoader};
@@ -51,7 +58,8 @@ fn map_bytes(value: &mut Value, name: &str, change: &impl Fn(&str) -> String) {
     }
 }
 
-/// `put:`, `get:`, `del:` and `txn:` are short for the operations of a Txn.
+/// Parses a message from YAML. `put:`, `get:`, `del:` and `txn:` abbreviate the operations of a
+/// Txn, and `end:` abbreviates `range_end:`.
 pub fn message<M: Json>(text: &str) -> M {
     let long = [
         ("{put:", "{request_put:"),
@@ -111,7 +119,7 @@ impl Session {
         }
     }
 
-    /// All responses of a call.
+    /// Sends one request, and collects all responses until the stream ends.
     pub fn download<R: Message>(&self, method: &str, request: &impl Message) -> Result<Vec<R>> {
         block_on(async {
             let (mut stream, mut all) = (self.client.open(method).await?, Vec::new());
@@ -196,7 +204,7 @@ impl Session {
             .unwrap()
     }
 
-    /// Puts values of this size under the keys `k00000` and so on.
+    /// Writes `count` values of `bytes` bytes each, under the keys `k00000`, `k00001` and so on.
     pub fn fill(&self, count: usize, bytes: usize) {
         for number in 0..count {
             let put = PutRequest {
@@ -229,13 +237,21 @@ impl Session {
             ("send", text) => self.stream().send(&message::<WatchRequest>(text), false),
             ("half-close", _) => self.stream().requests.send_data("".into(), true).unwrap(),
             ("pause", ms) => pause(ms.parse().unwrap()),
-            ("quiet", _) => assert_eq!(self.response_soon(), None),
+            ("quiet", _) => {
+                // The rejection of an empty range proves that the member has handled all earlier
+                // requests. Events are not ordered with it, so they get some more time.
+                self.run("watch {key: b, end: a} => {created: true, canceled: true}");
+                assert_eq!(self.response_soon(), None);
+            }
             _ => return self.call(line),
         }
         Ok(parse("{}"))
     }
 
-    /// A line that begins with `..` or `=>` continues the one before. `until` repeats its line.
+    /// Runs a script, and panics at the first response that does not match its pattern.
+    ///
+    /// A line that begins with `..` or `=>` continues the previous line. A line that begins with
+    /// `until` is repeated until it matches.
     #[track_caller]
     pub fn run(&mut self, script: &str) {
         let lines: Vec<_> = script
@@ -250,33 +266,27 @@ impl Session {
             .lines()
         {
             let (call, pattern) = line.split_once(" => ").unwrap_or((line, "{}"));
-            let (call, tries) = call
+            let (call, limit) = call
                 .strip_prefix("until ")
-                .map_or((call, 0), |call| (call, 400));
-            for left in (0..=tries).rev() {
-                let found = self
+                .map_or((call, Duration::ZERO), |call| (call, WAIT_LIMIT));
+            let mut last = Ok(Value::Null);
+            let matched = poll_until(limit, || {
+                last = self
                     .step(call)
                     .map_err(|error| format!("{} {error}", error.code));
-                match &found {
-                    Ok(found)
-                        if pattern.starts_with(['{', '[']) && fits(found, &parse(pattern)) =>
-                    {
-                        break;
+                let is_match = match &last {
+                    Ok(found) => pattern.starts_with(['{', '[']) && fits(found, &parse(pattern)),
+                    Err(error) => {
+                        error == pattern || *error == pattern.replacen(' ', " etcdserver: ", 1)
                     }
-                    Err(error)
-                        if *error == pattern.replacen(' ', " etcdserver: ", 1)
-                            || error == pattern =>
-                    {
-                        break;
-                    }
-                    _ => assert!(
-                        left > 0,
-                        "{line}\ngave {:?}",
-                        found.map(|found| found.to_string())
-                    ),
-                }
-                pause(100);
-            }
+                };
+                is_match.then_some(())
+            });
+            assert!(
+                matched.is_some(),
+                "{line}\ngave {:?}",
+                last.map(|found| found.to_string())
+            );
         }
     }
 }

@@ -1,10 +1,11 @@
-//! Kubernetes and Patroni, with and without mutual TLS, while our leader is killed. Without TLS,
-//! Patroni logs in as a user.
+//! Runs Kubernetes and Patroni against a cluster whose leader is killed repeatedly, with and
+//! without mutual TLS. Without TLS, Patroni authenticates with a password.
 
-use crate::built;
-use crate::common::members::{Members, Process};
-use crate::common::{assert_has, output, pause, until};
-use crate::kubernetes::Kubernetes;
+use crate::common::members::Members;
+use crate::common::{assert_has, output, pause};
+use crate::judges::built;
+use crate::judges::kubernetes::Kubernetes;
+use quorate_testbed::{FailureDetection, Process};
 use rustix::process::{Signal, getuid};
 use serde_json::json;
 use std::fs;
@@ -12,11 +13,11 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
 
 fn clusters() -> impl Iterator<Item = Members> {
-    // On a busy machine, a login at the default cost outlasts the timeouts of the clients.
+    // On a busy machine, a login at the default bcrypt cost exceeds the clients' timeouts.
     let plain = Members::new(3, "--bcrypt-cost=4");
     [plain, Members::new(3, "").secured()]
         .into_iter()
-        .map(Members::started)
+        .map(|members| members.detection(FailureDetection::Default).started())
 }
 
 #[test]
@@ -25,10 +26,10 @@ fn kubernetes_creates_lists_and_watches() {
         let kubernetes = Kubernetes::start(&members);
         kubernetes.run("create configmap c0").unwrap();
         let mut watch = kubernetes.kubectl("get configmaps -o name -w");
-        let _watch = members.spawn("watch", &mut watch);
+        let _watch = members.spawn_tool("watch", &mut watch);
         let mut names = "configmap/c0\n".to_owned();
-        until("the watch", || {
-            (members.log("watch") == names).then_some(())
+        members.wait_for("the watch", || {
+            (members.tool_log("watch") == names).then_some(())
         });
         for round in 1..=3 {
             let leader = members.roles()[0];
@@ -40,30 +41,31 @@ fn kubernetes_creates_lists_and_watches() {
             let listed = kubernetes.run("get configmaps -o name --chunk-size=7");
             assert_eq!(listed.unwrap(), names);
             members.start(leader);
-            pause(2000);
+            members.session(leader);
         }
-        until("all events", || {
-            (members.log("watch") == names).then_some(())
+        members.wait_for("all events", || {
+            (members.tool_log("watch") == names).then_some(())
         });
     }
 }
 
-/// It must stop its PostgreSQL.
+/// A Patroni process that is stopped gracefully on drop, so that it shuts down its PostgreSQL.
 struct Patroni(Process);
 
 impl Drop for Patroni {
     fn drop(&mut self) {
-        self.0.signal(Signal::TERM);
-        let _ = self.0.0.wait();
+        let _ = self.0.signal(Signal::TERM);
+        let _ = self.0.wait();
     }
 }
 
-/// Whether Patroni shows a password in this cluster. It shows a certificate otherwise.
+/// Returns whether Patroni authenticates to this cluster with a password instead of a certificate.
 fn has_users(members: &Members) -> bool {
     members.tls.cert.is_empty()
 }
 
-/// The user `patroni` gets only the keys of its scope.
+/// Enables authentication, with a user `patroni` that can access only the keys of its Patroni
+/// scope.
 fn enable_auth(members: &Members) {
     let program = built("etcdctl");
     let etcdctl = |words: &str| {
@@ -85,13 +87,14 @@ fn enable_auth(members: &Members) {
     assert_has(&refusal, "permission denied");
 }
 
-/// Probes and metrics need no login.
+/// Waits for a leader and returns it. If authentication is enabled, this uses the probes and
+/// metrics, which need no login.
 fn leader(members: &Members) -> u16 {
     if !has_users(members) {
         return members.roles()[0];
     }
     let shows = |member, path, part| members.curl(member, path, "").contains(part);
-    until("a leader of three ready members", || {
+    members.wait_for("a leader of three ready members", || {
         let are_ready = (0..3).all(|member| shows(member, "/readyz", "ok\n200"));
         (0..3).find(|one| are_ready && shows(*one, "/metrics", "\netcd_server_is_leader 1"))
     })
@@ -136,11 +139,11 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
     fs::write(home.join(format!("{number}.yml")), config.to_string()).unwrap();
     let mut command = members.command("patroni", &format!("{number}.yml"));
     if getuid().is_root() {
-        // PostgreSQL refuses root.
+        // PostgreSQL refuses to run as root.
         chown(home, Some(65534), None).unwrap();
         command.uid(65534);
     }
-    Patroni(members.spawn(
+    Patroni(members.spawn_tool(
         &format!("p{number}"),
         command.current_dir(home).env("HOME", home),
     ))
@@ -159,10 +162,10 @@ fn patroni_keeps_one_primary() {
         };
         let [first, _second] = [(0, "primary"), (1, "replica")].map(|(number, role)| {
             let node = patroni(&members, home.path(), number);
-            until(role, || is(number, role).then_some(()));
+            members.wait_for(role, || is(number, role).then_some(()));
             node
         });
-        // Together they outlast the lease.
+        // The three outages together last longer than the TTL of Patroni's lease.
         for _ in 0..3 {
             let leader = leader(&members);
             members.kill(leader);
@@ -173,6 +176,6 @@ fn patroni_keeps_one_primary() {
             members.start(leader);
         }
         drop(first);
-        until("the failover", || is(1, "primary").then_some(()));
+        members.wait_for("the failover", || is(1, "primary").then_some(()));
     }
 }

@@ -1,8 +1,8 @@
-//! etcdctl and the recipes of the Go client, and the ways from etcd and back.
+//! Tests with etcdctl and the Go client's concurrency recipes, and of migrating from etcd and back.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output, until};
-use crate::{built, real_etcd};
+use crate::common::{assert_has, output};
+use crate::judges::{built, real_etcd};
 
 pub fn etcdctl(members: &Members, words: &str) -> String {
     let tls = if members.tls.cert.is_empty() {
@@ -58,16 +58,16 @@ fn a_store_moves_in_under_writes_and_out_again() {
     let (old, ours) = (real_etcd().started(), Members::new(1, ""));
     let mut source = old.session(0);
     source.fill(500, 100);
-    let mut import = ours.spawn(
+    let mut import = ours.spawn_tool(
         "import",
         &mut ours.command(&ours.program, &format!("import --from {} file", old.url(0))),
     );
-    until("its progress", || {
+    old.wait_for("its progress", || {
         source.run("puts a");
-        ours.log("import").find("Stop the writers")
+        ours.tool_log("import").find("Stop the writers")
     });
     source.run("grant {ID: 7, TTL: 600} \n put {key: b, lease: 7} \n del {key: k001, end: k002}");
-    assert!(import.0.wait().unwrap().success());
+    assert!(import.wait().unwrap().success());
     ours.run("restore file --data-dir m0.etcd").unwrap();
     let ours = ours.started();
     let [before, after] =

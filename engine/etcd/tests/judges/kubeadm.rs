@@ -1,28 +1,31 @@
-//! The calls of `kubeadm join` and `kubeadm reset`, while a kube-apiserver writes.
+//! Replays the membership calls of `kubeadm join` and `kubeadm reset` while a kube-apiserver
+//! writes.
 
-use crate::built;
 use crate::common::members::Members;
-use crate::common::{output, pause, until};
-use crate::kubernetes::Kubernetes;
+use crate::common::output;
+use crate::judges::built;
+use crate::judges::kubernetes::Kubernetes;
+use quorate_testbed::{FailureDetection, wait_for};
 use serde_json::Value;
 use std::sync::mpsc;
 
-struct Cluster {
+struct Kubeadm {
     members: Members,
     etcdctl: String,
 }
 
-impl Cluster {
-    /// As in kubeadm, the client knows all running members, also one that is about to leave.
+impl Kubeadm {
+    /// Runs etcdctl against all running members. As in kubeadm, this includes a member that is
+    /// about to be removed.
     fn etcdctl(&self, words: &str) -> Result<String, String> {
-        let running = self.members.running.keys();
-        let urls = Vec::from_iter(running.map(|member| self.members.url(*member))).join(",");
+        let running = self.members.running();
+        let urls = Vec::from_iter(running.map(|member| self.members.url(member))).join(",");
         let tls = "--cacert ca.pem --cert cert.pem --key key.pem";
         let words = format!("--endpoints {urls} {tls} {words}");
         output(&mut self.members.command(&self.etcdctl, &words))
     }
 
-    /// The members in the response to a call.
+    /// Runs an etcdctl command, and returns the member list in its response, or `None` on failure.
     fn listed_by(&self, words: &str) -> Option<Vec<Value>> {
         let response = self.etcdctl(&format!("{words} -w json")).ok()?;
         let response: Value = serde_json::from_str(&response).unwrap();
@@ -33,7 +36,7 @@ impl Cluster {
         self.members.url(100 + member)
     }
 
-    /// kubeadm finds a member by its first peer URL.
+    /// Returns a member's hexadecimal ID. Like kubeadm, it finds the member by its first peer URL.
     fn id_in(&self, listed: &[Value], member: u16) -> Option<String> {
         let url = self.peer_url(member);
         let found = listed.iter().find(|one| one["peerURLs"][0] == url)?;
@@ -48,8 +51,7 @@ impl Cluster {
         words[flag.unwrap() + 1] = initial_cluster;
         words.extend(["--initial-cluster-state", state]);
         let mut command = members.command(&members.program, &words.join(" "));
-        let process = members.spawn(&format!("m{member}"), &mut command);
-        members.running.insert(member, process);
+        members.spawn(member, &mut command);
     }
 
     fn init(&mut self) {
@@ -59,7 +61,7 @@ impl Cluster {
 
     fn join(&mut self, member: u16) {
         let (name, url) = (format!("m{member}"), self.peer_url(member));
-        let listed = until("the new learner", || {
+        let listed = self.members.wait_for("the new learner", || {
             let listed = self.listed_by("member list")?;
             match self.id_in(&listed, member) {
                 Some(_) => Some(listed),
@@ -72,7 +74,7 @@ impl Cluster {
         });
         self.start(member, &Vec::from_iter(entries).join(","), "existing");
         let id = self.id_in(&listed, member).unwrap();
-        until("the promotion", || {
+        self.members.wait_for("the promotion", || {
             let _ = self.etcdctl(&format!("member promote {id}"));
             let listed = self.listed_by("member list")?;
             let are_voters = listed.iter().all(|one| one["isLearner"] != true);
@@ -81,43 +83,40 @@ impl Cluster {
     }
 
     fn reset(&mut self, member: u16) {
-        // `until` would take the end of this member for a failure.
-        let is_removed = (0..100).any(|_| {
-            pause(200);
-            let Some(listed) = self.listed_by("member list") else {
-                return false;
-            };
-            let id = self.id_in(&listed, member);
+        // `Members::wait_for` would treat the exit of the removed member as a failure.
+        wait_for("the removal", || {
+            let id = self.id_in(&self.listed_by("member list")?, member);
             id.is_none_or(|id| self.etcdctl(&format!("member remove {id}")).is_ok())
+                .then_some(())
         });
-        assert!(is_removed, "member {member} is still listed");
-        let mut process = self.members.running.remove(&member).unwrap();
-        let exit = until("the removed member's end", || process.0.try_wait().unwrap());
-        assert_eq!(exit.code(), Some(0));
+        assert!(self.members.end_of(member));
     }
 
     fn assert_names(&self, names: &[&str]) {
-        until(&format!("the members {names:?}"), || {
-            let listed = self.listed_by("member list")?;
-            let mut found = Vec::from_iter(listed.iter().map(|one| one["name"].as_str()));
-            found.sort_unstable();
-            let due = names.iter().copied().map(Some);
-            found.into_iter().eq(due).then_some(())
-        });
+        self.members
+            .wait_for(&format!("the members {names:?}"), || {
+                let listed = self.listed_by("member list")?;
+                let mut found = Vec::from_iter(listed.iter().map(|one| one["name"].as_str()));
+                found.sort_unstable();
+                let due = names.iter().copied().map(Some);
+                found.into_iter().eq(due).then_some(())
+            });
     }
 }
 
 #[test]
 fn a_cluster_grows_to_three_and_shrinks_to_another_one_without_losing_an_object() {
-    let mut cluster = Cluster {
-        members: Members::new(3, "").secured(),
+    let mut cluster = Kubeadm {
+        members: Members::new(3, "")
+            .detection(FailureDetection::Default)
+            .secured(),
         etcdctl: built("etcdctl"),
     };
     cluster.init();
     let kubernetes = &Kubernetes::start(&cluster.members);
     let mut acknowledged = Vec::new();
     std::thread::scope(|scope| {
-        // The writer ends with the receiver, also after a panic.
+        // The writer exits when the receiver is dropped, which also happens on a panic.
         let (sender, results) = mpsc::channel();
         scope.spawn(move || {
             (0..).try_for_each(|number| {
@@ -128,7 +127,7 @@ fn a_cluster_grows_to_three_and_shrinks_to_another_one_without_losing_an_object(
         let mut await_writes = || {
             acknowledged.extend(results.try_iter().flatten());
             let due = acknowledged.len() + 3;
-            until("further writes", || {
+            wait_for("further writes", || {
                 acknowledged.extend(results.try_iter().flatten());
                 (acknowledged.len() >= due).then_some(())
             });
@@ -145,7 +144,7 @@ fn a_cluster_grows_to_three_and_shrinks_to_another_one_without_losing_an_object(
         }
     });
     cluster.assert_names(&["m2"]);
-    // The cache of the API server could hide a loss.
+    // Read the store directly too, because the API server's cache could hide a lost object.
     let prefix = "/registry/configmaps/default/";
     let stored = cluster.etcdctl(&format!("get --keys-only --prefix {prefix}"));
     let (stored, listed) = (stored.unwrap(), kubernetes.run("get configmaps -o name"));

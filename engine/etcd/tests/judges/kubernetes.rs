@@ -1,12 +1,13 @@
-//! A kube-apiserver on a cluster, and kubectl for it.
+//! Runs kubectl and a kube-apiserver that stores its data in a test cluster.
 
-use crate::common::members::{Members, Process};
-use crate::common::{output, until};
+use crate::common::members::Members;
+use crate::common::output;
+use quorate_testbed::Process;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The server ends with this value.
+/// A kube-apiserver process, which is killed on drop.
 pub struct Kubernetes {
     dir: PathBuf,
     port: u16,
@@ -14,7 +15,7 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// Waits until the server answers. It uses the port number 10 of `members`.
+    /// Starts a kube-apiserver on `members.port(10)`, and waits until it serves requests.
     pub fn start(members: &Members) -> Self {
         let (port, tls) = (members.port(10), &members.tls);
         let key = rcgen::KeyPair::generate().unwrap().serialize_pem();
@@ -35,11 +36,14 @@ impl Kubernetes {
             tls.key
         );
         let started = Self {
-            dir: members.dir.path().to_owned(),
+            dir: members.cluster.directory().to_owned(),
             port,
-            _server: members.spawn("apiserver", &mut members.command("kube-apiserver", &words)),
+            _server: members
+                .spawn_tool("apiserver", &mut members.command("kube-apiserver", &words)),
         };
-        until("the API server", || {
+        members.wait_for("the API server", || {
+            // It serves requests before its startup hooks end, and exits if a hook cannot write.
+            started.run("get --raw /readyz").ok()?;
             started.run("get namespace default").ok()
         });
         started
@@ -56,7 +60,7 @@ impl Kubernetes {
         command
     }
 
-    /// The output of kubectl.
+    /// Runs kubectl with these arguments and returns its output.
     pub fn run(&self, words: &str) -> Result<String, String> {
         output(&mut self.kubectl(words))
     }

@@ -1,9 +1,11 @@
-//! Prometheus scrapes a cluster, and answers queries like those of etcd's alerts and dashboard.
+//! Scrapes a cluster with Prometheus, and runs queries like those in etcd's alerts and dashboard.
 
-use crate::built;
-use crate::common::members::{Members, Process};
-use crate::common::{assert_has, output, until};
-use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
+use crate::common::members::Members;
+use crate::common::{assert_has, output};
+use crate::judges::built;
+use quorate_testbed::{
+    DiskModel, DiskSpeed, FailureDetection, FileSystem, MachineLock, ModelDisk, Process, wait_for,
+};
 use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
@@ -31,11 +33,11 @@ impl Prometheus {
         let mut command = members.command("prometheus", "--web.listen-address");
         Self {
             url: format!("http://{}/api/v1/query", address(10)),
-            _process: members.spawn("prometheus", command.arg(address(10))),
+            _process: members.spawn_tool("prometheus", command.arg(address(10))),
         }
     }
 
-    /// The number of series in the result whose value is a number.
+    /// Runs a PromQL query, and returns the number of resulting series whose value is not NaN.
     fn series(&self, query: &str) -> usize {
         let mut curl = std::process::Command::new("curl");
         curl.args(["-s", "--noproxy", "*", &self.url, "--data-urlencode"]);
@@ -46,10 +48,10 @@ impl Prometheus {
         all.filter(|one| one["value"][1] != "NaN").count()
     }
 
-    /// Repeats `load` until each query has its number of series.
+    /// Calls `load` repeatedly until each query has returned its expected number of series.
     fn finds(&self, queries: &[(String, usize)], load: impl Fn()) {
         for (query, due) in queries {
-            until(&format!("{due} series of {query}"), || {
+            wait_for(&format!("{due} series of {query}"), || {
                 load();
                 (self.series(query) == *due).then_some(())
             });
@@ -62,7 +64,7 @@ fn quantile(share: f64, histogram: &str, selector: &str) -> String {
     format!("histogram_quantile({share}, sum by (instance, le) ({rates}))")
 }
 
-/// Each has a series for each of three healthy members.
+/// Returns PromQL queries that should each yield one series per healthy member.
 fn queries_of_each_member() -> Vec<String> {
     let rate = |counter: &str| format!("sum by (instance) (rate({counter}[5m]))");
     let handled = "grpc_server_handled_total";
@@ -124,8 +126,13 @@ fn slow_disk() -> ModelDisk {
 
 #[test]
 fn prometheus_finds_each_metric_a_slow_disk_and_a_dead_member() {
+    // Creating the disk must not disturb a test that needs the whole machine.
+    let _machine = MachineLock::acquire().unwrap();
     let disk = slow_disk();
-    let (members, slow_dir) = (Members::new(3, ""), disk.path().join("data"));
+    let (members, slow_dir) = (
+        Members::new(3, "").detection(FailureDetection::Default),
+        disk.path().join("data"),
+    );
     fs::create_dir(&slow_dir).unwrap();
     std::os::unix::fs::symlink(slow_dir, members.path("m2.etcd")).unwrap();
     let prometheus = Prometheus::start(&members);

@@ -1,20 +1,22 @@
-//! Stores that move between a real etcd and us, through snapshot files and with `import`.
+//! Tests of migrating data between a real etcd and `quorate-etcd`, with snapshots and with
+//! `import`.
 
-use crate::clients::etcdctl;
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{PROGRAM, assert_has, block_on, output, pause, until};
-use crate::kubernetes::Kubernetes;
-use crate::{built, real_etcd};
+use crate::common::{PROGRAM, assert_has, block_on, output, pause};
+use crate::judges::clients::etcdctl;
+use crate::judges::kubernetes::Kubernetes;
+use crate::judges::{built, real_etcd};
 use parking_lot::Mutex;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::transfer::client::Client;
+use quorate_testbed::wait_for;
 use std::sync::Arc;
 use std::thread;
 
 const ROOT: &str = "--user root:secret";
 
-/// History on both sides of a Compact, leases, large values, and users.
+/// Populates a store with compacted and retained history, leases, large values and users.
 pub fn fill(members: &Members) {
     let mut session = members.session(0);
     session.run(
@@ -42,9 +44,10 @@ pub fn fill(members: &Members) {
     }
 }
 
-/// All that a client can see of the store of [`fill`].
+/// Checks a store that [`fill`] populated, and returns its events, keys and permissions for
+/// comparison.
 pub fn contents(members: &Members) -> Vec<String> {
-    let mut client = until("a member", || {
+    let mut client = members.wait_for("a member", || {
         block_on(async {
             let mut client = Client::connect(&members.url(0), &members.tls).await?;
             client.log_in("root:secret").await.map(|()| client)
@@ -116,7 +119,7 @@ fn etcd_restores_our_snapshot_and_goes_on_with_it() {
     }
     etcdctl(&new, &format!("{ROOT} snapshot save again"));
     output(&mut new.command(&built("etcdutl"), "snapshot status again")).unwrap();
-    // etcd has kept our bucket, whose facts are outdated now.
+    // etcd has preserved Quorate's own bbolt bucket, whose metadata is now stale.
     let said = new.run("restore again --data-dir ours").unwrap();
     assert_has(&said, "has 7 keys");
     assert_has(&said, "begins at revision 167");
@@ -153,32 +156,31 @@ fn an_import_keeps_users_unless_they_change_or_are_dropped() {
     let dropped = new.run(&import("bare --user root:secret --no-wait --drop-auth"));
     assert!(!dropped.unwrap().contains("users"));
 
-    // The token ends during the quiet time.
+    // The auth token expires while the import waits for writes to stop.
     let words = import("file --user root:secret");
     assert_has(&new.run(&words).unwrap(), "1 users");
     new.run("restore file --data-dir m0.etcd").unwrap();
     new.start(0);
     let get = format!("--endpoints {} get a", new.url(0));
     let get = |more| output(&mut new.command(&built("etcdctl"), &format!("{get} {more}")));
-    assert_eq!(until("the key", || get(ROOT).ok()), "a\n1\n");
+    assert_eq!(new.wait_for("the key", || get(ROOT).ok()), "a\n1\n");
     assert_has(&get("").unwrap_err(), "user name is empty");
 
     let words = import("other --user root:secret");
-    let mut process = old.spawn("import", &mut old.command(PROGRAM, &words));
-    let status = (0..).find_map(|number| {
+    let mut process = old.spawn_tool("import", &mut old.command(PROGRAM, &words));
+    let mut number = 0;
+    let status = old.wait_for("the end of the import", || {
+        number += 1;
         etcdctl(&old, &format!("{ROOT} role add r{number}"));
-        process.0.try_wait().unwrap()
+        process.try_wait().unwrap()
     });
-    assert!(!status.unwrap().success());
-    old.wait_for_log("import", "have changed");
+    assert!(!status.success());
+    assert_has(&old.tool_log("import"), "have changed");
 }
 
 #[test]
 fn etcd_does_not_start_on_our_directory() {
     let mut members = Members::new(1, "").started();
-    until("the ready line", || {
-        members.log("m0").find("ready to serve")
-    });
     members.stop(0);
     let list = |members: &Members| {
         output(&mut members.command("find", "m0.etcd -type f -printf %p,%s,%T@\\n")).unwrap()
@@ -195,13 +197,14 @@ fn kubernetes_moves_in_and_back_under_writes_and_loses_nothing() {
     let mut members = real_etcd().started();
     let (kubernetes, url) = (Arc::new(Kubernetes::start(&members)), members.url(0));
     let created = Arc::new(Mutex::new(Vec::new()));
-    // It ends with `created`, also after a panic.
+    // The writer holds only weak references, so it also exits if the test panics.
     let (client, list) = (Arc::downgrade(&kubernetes), Arc::downgrade(&created));
     let writer = thread::spawn(move || {
         (0..).try_for_each(|number| {
             let words = format!("create configmap c{number} -o name --request-timeout=5s");
             match client.upgrade()?.run(&words) {
                 Ok(name) => list.upgrade()?.lock().push(name),
+                // The writer backs off while the store is frozen or down.
                 Err(_) => pause(100),
             }
             Some(())
@@ -209,7 +212,7 @@ fn kubernetes_moves_in_and_back_under_writes_and_loses_nothing() {
     });
     let takes_writes = || {
         let enough = created.lock().len() + 5;
-        until("more objects", || {
+        wait_for("more objects", || {
             (created.lock().len() >= enough).then_some(())
         });
     };
@@ -223,7 +226,7 @@ fn kubernetes_moves_in_and_back_under_writes_and_loses_nothing() {
         let RangeResponse { header, kvs, .. } = responses.unwrap().remove(0);
         (header.unwrap().revision, kvs)
     };
-    // Writes go on at once, so it compares the objects that have not changed since.
+    // Writes resume right after a switch, so only objects that are still unmodified are compared.
     let switch = |members: &mut Members, program: &str, flags: &str| {
         let (revision, before) = objects(members);
         members.kill(0);

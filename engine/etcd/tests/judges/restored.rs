@@ -1,17 +1,19 @@
-//! Members that start on directories of `etcdutl snapshot restore`.
+//! Tests of starting members on data directories that `etcdutl snapshot restore` created.
 
-use crate::clients::etcdctl;
 use crate::common::members::Members;
 use crate::common::script::Session;
-use crate::common::{assert_has, block_on, output, pause, until};
-use crate::moving::{contents, etcdutl_restore, fill};
-use crate::{built, real_etcd};
+use crate::common::{assert_has, block_on, output, pause};
+use crate::judges::clients::etcdctl;
+use crate::judges::moving::{contents, etcdutl_restore, fill};
+use crate::judges::{built, real_etcd};
 use quorate_etcd::transfer::client::Client;
+use quorate_testbed::FailureDetection;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs;
 
-/// An etcd with the snapshots `one` and `two`, which have so many versions of the key `a`.
+/// Starts a real etcd, and returns it with the paths of two snapshots, taken after the first and
+/// the second write of the key `a`.
 fn snapshots() -> (Members, [String; 2]) {
     let old = real_etcd().started();
     let files = ["one", "two"].map(|name| {
@@ -26,7 +28,7 @@ fn shell(members: &Members, script: &str) -> String {
     output(members.command("sh", "-ec").arg(script)).unwrap()
 }
 
-/// Whether the member answers a linearizable read.
+/// Returns whether a member serves a linearizable read.
 fn serves(members: &Members, member: u16) -> bool {
     let client = block_on(Client::connect(&members.url(member), &members.tls));
     client.is_ok_and(|client| {
@@ -37,12 +39,15 @@ fn serves(members: &Members, member: u16) -> bool {
 
 #[test]
 fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
-    let (old, mut new) = (real_etcd().started(), Members::new(3, ""));
+    let (old, mut new) = (
+        real_etcd().started(),
+        Members::new(3, "").detection(FailureDetection::Default),
+    );
     fill(&old);
     etcdctl(&old, "--user root:secret snapshot save file");
     (0..3).for_each(|member| etcdutl_restore(&new, member, &old.path("file"), ""));
     shell(&new, "cp -r m0.etcd copy0 && cp -r m1.etcd copy1");
-    // As in etcd, these flags do not count.
+    // As in etcd, a restored member ignores this flag.
     new.flags += " --initial-cluster-state existing";
     (0..3).for_each(|member| new.start(member));
     assert!(contents(&new) == contents(&old));
@@ -53,10 +58,10 @@ fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
         let is_fixed = |line: &&str| line.contains("ClusterID") || line.contains("PeerURL");
         BTreeSet::from_iter(lines.lines().filter(is_fixed).map(str::to_owned))
     };
-    let ours = until("all members", || {
+    let ours = new.wait_for("all members", || {
         Some(list(&new)).filter(|list| list.len() == 4)
     });
-    new.running.clear();
+    new.kill_all();
     new.program = built("server");
     for member in 0..2 {
         new.flags = format!("--data-dir copy{member} --log-level=error");
@@ -75,7 +80,7 @@ fn a_member_with_default_names_takes_those_of_its_flags() {
     for _ in 0..2 {
         new.session(0).run("get {key: a} => {rev: 2, count: 1}");
         let listed = format!("m0, {}", new.url(100));
-        until("the new name", || {
+        new.wait_for("the new name", || {
             etcdctl(&new, "member list").find(&listed)
         });
         new.start(0);
@@ -85,7 +90,8 @@ fn a_member_with_default_names_takes_those_of_its_flags() {
 #[test]
 fn a_forced_member_leaves_the_others_out_and_reads_a_wal_elsewhere() {
     let (_old, [file, _]) = snapshots();
-    let mut new = Members::new(3, "--force-new-cluster --wal-dir log");
+    let mut new =
+        Members::new(3, "--force-new-cluster --wal-dir log").detection(FailureDetection::Default);
     let cluster = [0, 1, 2].map(|member| format!("m{member}={}", new.url(100 + member)));
     let words = format!(
         "snapshot restore {file} --data-dir m0.etcd --wal-dir log --name m0 \
@@ -108,8 +114,8 @@ fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
     new.run(&restore).unwrap();
     shell(&new, "cp m0.etcd/restore.backup kept");
     new.start(0);
-    // A member serves before it has made its folder.
-    until("the ready line", || new.log("m0").find("ready to serve"));
+    // A member serves clients before it has created its `member` directory.
+    new.wait_for_log(0, "ready to serve");
     new.kill(0);
     shell(
         &new,
@@ -117,7 +123,7 @@ fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
     );
     new.start(0);
     new.session(0).run("get {key: a} => {rev: 2, count: 1}");
-    assert!(new.log("m0").contains("unfinished-1"));
+    new.wait_for_log(0, "unfinished-1");
 }
 
 #[test]
@@ -134,14 +140,14 @@ fn a_conversion_goes_on_after_a_kill_at_each_step() {
          mkdir conversion.unfinished; echo half > conversion.unfinished/restore.backup",
         "cp -r fresh m0.etcd; cp done/restore.* m0.etcd; mkdir m0.etcd/etcdutl-1",
         "cp -r done m0.etcd",
-        // The engine has its log.
+        // In the last two states, the engine has already created its log.
         "mv last m0.etcd; cd m0.etcd; rm -r member first-flags.json; cp ../done/restore.* .",
         "mv last m0.etcd; cd m0.etcd; rm -r member first-flags.json; cp ../done/restore.json .",
     ] {
         shell(&members, state);
         members.start(0);
         members.session(0).run("get {key: a} => {rev: 2, count: 1}");
-        until("our folder", || {
+        members.wait_for("our folder", || {
             fs::metadata(members.path("m0.etcd/member/snap")).ok()
         });
         members.kill(0);
@@ -159,9 +165,6 @@ fn a_conversion_goes_on_after_a_kill_at_each_step() {
 fn a_folder_of_etcdutl_replaces_ours() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, "").started());
     members.session(0).run("puts b b b");
-    until("the ready line", || {
-        members.log("m0").find("ready to serve")
-    });
     members.kill(0);
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");
     shell(&members, "rm -r m0.etcd/member; mv fresh/member m0.etcd");
@@ -181,10 +184,9 @@ fn other_directories_of_etcd_stay_untouched() {
         assert_eq!(list(), before);
     };
     refuses(&old.path("m0.etcd"), "another process");
-    let mut process = old.running.remove(&0).unwrap();
-    process.signal(Signal::TERM);
-    process.0.wait().unwrap();
-    drop(process);
+    // etcd raises the signal again after its shutdown, so its exit status is not a success.
+    old.cluster.signal(0, Signal::TERM).unwrap();
+    old.end_of(0);
     refuses(&old.path("m0.etcd"), "etcd has run on it");
     // The copy of a stopped member's database needs no hash.
     let copy = old.run("restore m0.etcd/member/snap/db --data-dir copy --skip-hash-check");
@@ -209,9 +211,10 @@ fn other_directories_of_etcd_stay_untouched() {
     refuses("mixed", "is damaged at byte");
 }
 
-/// `None` stands for an empty directory.
+/// Starts one member of a three-member cluster for each entry of `files`. The member is restored
+/// from that snapshot, or starts with an empty directory if the entry is `None`.
 fn started_on(files: &[Option<&String>]) -> Members {
-    let mut members = Members::new(3, "");
+    let mut members = Members::new(3, "").detection(FailureDetection::Default);
     for (member, file) in (0..).zip(files) {
         file.inspect(|file| etcdutl_restore(&members, member, file, ""));
     }
@@ -224,11 +227,16 @@ fn an_empty_or_differing_member_gives_no_majority() {
     let (_old, [one, two]) = snapshots();
     let (one, two) = (Some(&one), Some(&two));
     let clusters = [&[one, None][..], &[one, None, None], &[one, two]].map(started_on);
-    // Empty voters found a cluster after 2 s without a sign of one.
+    for members in &clusters {
+        members
+            .running()
+            .for_each(|member| members.wait_for_peer_port(member));
+    }
+    // Elapsed time is the input: empty voters bootstrap if they discover no cluster within 2 s.
     pause(6000);
     std::thread::scope(|scope| {
         for (case, members) in clusters.iter().enumerate() {
-            for &member in members.running.keys() {
+            for member in members.running() {
                 scope.spawn(move || assert!(!serves(members, member), "{case}: m{member}"));
             }
         }
@@ -240,7 +248,7 @@ fn a_differing_member_never_votes_beside_two_equal_ones() {
     let (_old, [one, two]) = snapshots();
     let mut members = started_on(&[Some(&one), Some(&one), Some(&two)]);
     members.session(0).run("get {key: a} => {rev: 2}");
-    until("the refusal", || members.log("m2").find("another history"));
+    members.wait_for_log(2, "another history");
     members.kill(1);
     assert!(!serves(&members, 2));
     assert!(members.session(0).call("put {key: b}").is_err());

@@ -1,37 +1,49 @@
-//! etcd's own validator, with its checks of watches, under kills, pauses and partitions.
+//! Runs etcd's robustness validator, which checks linearizability and watch guarantees, while
+//! members are killed, paused and partitioned.
 
-use crate::built;
 use crate::common::members::Members;
-use crate::common::{assert_has, pause, until};
-use rustix::process::Signal;
+use crate::common::{assert_has, pause};
+use crate::judges::built;
+use quorate_testbed::{FailureDetection, Process};
+use std::fs::File;
 use std::process::Stdio;
 
 fn passes(kind: &str) {
-    let (program, mut members) = (built("robustness"), Members::new(3, "").relayed().started());
-    let words = format!("{kind} {} m0.etcd/__cluster_metadata-0", members.urls());
-    let mut judge = members.spawn(
-        "judge",
-        members.command(&program, &words).stdin(Stdio::piped()),
+    let (program, mut members) = (
+        built("robustness"),
+        Members::new(3, "")
+            .detection(FailureDetection::Default)
+            .relayed()
+            .started(),
     );
-    until("the traffic", || members.log("judge").find("begun\n"));
+    let words = format!("{kind} {} m0.etcd/__cluster_metadata-0", members.urls());
+    // The validator sends traffic until its input closes, so unlike other tools it needs a pipe.
+    let log = File::create(members.path("judge.log")).unwrap();
+    let mut command = members.command(&program, &words);
+    command
+        .stdin(Stdio::piped())
+        .stdout(log.try_clone().unwrap());
+    let mut judge = Process::spawn(command.stderr(log)).unwrap();
+    members.wait_for("the traffic", || members.tool_log("judge").find("begun\n"));
+    // The pauses set how long the traffic runs before, during and after each fault.
     for fault in 0..9 {
         pause(1200);
         let victim = members.roles()[usize::from(fault / 3 == 1)];
         match fault % 3 {
             0 => members.kill(victim),
-            1 => members.running[&victim].signal(Signal::STOP),
+            1 => members.pause(victim),
             _ => members.cut_off(victim),
         }
         pause(1500);
         match fault % 3 {
             0 => members.start(victim),
-            1 => members.running[&victim].signal(Signal::CONT),
+            1 => members.resume(victim),
             _ => members.heal(),
         }
     }
     pause(3000);
-    assert!(judge.0.wait().unwrap().success());
-    let log = members.log("judge");
+    assert!(judge.wait().unwrap().success());
+    let log = members.tool_log("judge");
     let verdicts: String = log
         .split_inclusive('\n')
         .filter(|line| line.contains(": linearizable ") || line.contains("committed requests"))

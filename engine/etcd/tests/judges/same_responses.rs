@@ -1,9 +1,9 @@
-//! Seeded random requests get the responses of etcd 3.7.4, in gRPC and in JSON.
+//! Compares the responses to seeded random gRPC and JSON requests with those of etcd 3.7.4.
 
 use crate::common::members::Members;
 use crate::common::random::Random;
 use crate::common::script::{Session, in_json, message};
-use crate::real_etcd;
+use crate::judges::real_etcd;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::Message;
 use serde_json::{Value, json};
@@ -41,7 +41,8 @@ impl Pair {
             .map_or(self.random.revision, |text| text.parse().unwrap());
     }
 
-    /// Compact is left out while a watch is open, because etcd's result would depend on timing.
+    /// Compares the responses to one random read and one random write. `may_compact` must be false
+    /// while a watch is open, because etcd's result would then depend on timing.
     fn step(&mut self, may_compact: bool) {
         let (command, range) = (self.random.command(), self.random.range());
         self.compare::<RangeResponse>("KV/Range", "kv/range", &range);

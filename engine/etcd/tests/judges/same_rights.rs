@@ -1,24 +1,26 @@
-//! Seeded changes of users and roles, and calls of several users, get the responses of etcd 3.7.4.
+//! Compares access control with etcd 3.7.4, using seeded random changes to users and roles and
+//! random requests from several users.
 
 use crate::common::block_on;
 use crate::common::members::Members;
 use crate::common::random::Random;
 use crate::common::script::{Session, in_json};
-use crate::real_etcd;
+use crate::judges::real_etcd;
 use quorate_etcd::api::checks::check;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::schema::Message;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The first one has no login.
+/// The names of the users that send requests. The empty name is an unauthenticated client.
 const CALLERS: [&str; 4] = ["", "root", "ann", "bob"];
 
 struct Pair {
-    /// On each side, a session for each caller.
+    /// The etcd cluster and the `quorate-etcd` cluster, each with one session per user in
+    /// `CALLERS`.
     sides: [(Members, [Session; 4]); 2],
     random: Random,
-    /// The outcomes that have occurred.
+    /// The distinct errors seen so far, with `null` for success.
     seen: BTreeSet<String>,
 }
 
@@ -103,7 +105,7 @@ impl Pair {
             9 => format!("UserRevokeRole {{Name: {user}, role: {role}}}"),
             10..13 => format!("RoleAdd {{Name: {role}}}"),
             13 if role != "one" => format!("RoleDelete {{role: {role}}}"),
-            // etcd replaces the access of an interval only if it is the first one of its key.
+            // Revoke first, because etcd only replaces the first permission with a given start key.
             14..21 => {
                 self.line(
                     caller,
@@ -124,7 +126,8 @@ impl Pair {
         self.line(caller, &line);
     }
 
-    /// etcd checks the form of a request before its caller, so the requests are sound.
+    /// Compares the responses to random key and lease requests. Malformed requests are skipped,
+    /// because etcd validates a request before it checks permissions.
     fn use_keys(&mut self, caller: usize) {
         let (command, range) = (self.random.command(), self.random.range());
         let is_sound = |op| check(op, 128).is_ok() && !has_empty_interval(op);
@@ -158,7 +161,8 @@ impl Pair {
     }
 }
 
-/// Such a request shows nothing, so it does not matter who may make it.
+/// Returns whether an operation contains an empty key range. Such a range reveals no data, so its
+/// permission check may differ from etcd's.
 fn has_empty_interval(op: Op<'_>) -> bool {
     let is_empty = |key: &[u8], end: &[u8]| !end.is_empty() && end != [0] && end <= key;
     match op {

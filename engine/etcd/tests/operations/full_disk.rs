@@ -1,11 +1,12 @@
-//! A member without room for its next segment says so, and sends its clients elsewhere.
+//! Tests that a member without disk space for its next segment reports it and turns clients away.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output, until};
+use crate::common::{assert_has, output};
+use quorate_testbed::FailureDetection;
 use std::process::Command;
 use std::{fs, io};
 
-/// The data directory of a member, on a small file system in memory.
+/// A small tmpfs that is mounted on a member's data directory, and unmounted on drop.
 struct Disk(String);
 
 impl Disk {
@@ -26,7 +27,7 @@ impl Disk {
         io::copy(&mut io::repeat(1), &mut file.unwrap()).unwrap_err();
     }
 
-    fn make_room(&self) {
+    fn free_space(&self) {
         fs::remove_file(format!("{}/filler", self.0)).unwrap();
     }
 }
@@ -45,7 +46,7 @@ fn an_only_member_refuses_writes_and_serves_reads_also_after_a_restart() {
     let mut session = members.session(0);
     session.run("puts a");
     let large = format!("put {{key: large, value: {}}}", "v".repeat(100_000));
-    let refusal = until("a refusal", || {
+    let refusal = members.wait_for("a refusal", || {
         disk.fill();
         session.call(&large).err().filter(|error| error.code == 8)
     });
@@ -54,20 +55,20 @@ fn an_only_member_refuses_writes_and_serves_reads_also_after_a_restart() {
     disk.fill();
     members.start(0);
     members.session(0).run("get {key: a} => {kvs: [a]}");
-    until("the alarm", || {
+    members.wait_for("the alarm", || {
         members
             .curl(0, "/health", "")
             .contains("NOSPACE")
             .then_some(())
     });
     assert_has(&members.curl(0, "/readyz", ""), "200");
-    disk.make_room();
+    disk.free_space();
     members.session(0).run("until puts b");
 }
 
 #[test]
 fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
-    let members = Members::new(3, "");
+    let members = Members::new(3, "").detection(FailureDetection::Default);
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
     let members = members.started();
     let [leader, full, _] = members.roles();
@@ -98,8 +99,8 @@ fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
         );
     }
     writer.run("get {key: b} => {kvs: ~}");
-    disk.make_room();
-    until("its health", || {
+    disk.free_space();
+    members.wait_for("its health", || {
         members
             .curl(full, "/health", "")
             .ends_with("200")
@@ -110,7 +111,7 @@ fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
 
 #[test]
 fn two_full_members_of_three_stop_writes_and_no_read() {
-    let members = Members::new(3, "");
+    let members = Members::new(3, "").detection(FailureDetection::Default);
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
     let mut members = members.started();
     let [leader, one, other] = members.roles();
@@ -118,16 +119,16 @@ fn two_full_members_of_three_stop_writes_and_no_read() {
     session.run("puts a");
     let full = [one, other].map(|member| &disks[usize::from(member)]);
     let large = format!("put {{key: large, value: {}}}", "v".repeat(20_000));
-    let refusal = until("a refusal", || {
+    let refusal = members.wait_for("a refusal", || {
         full.iter().for_each(|disk| disk.fill());
         session.call(&large).err()
     });
     assert_has(&refusal.text, "database space exceeded");
     session.run("get {key: a} => {kvs: [a]}");
-    (0..3).for_each(|member| members.kill(member));
+    members.kill_all();
     (0..3).for_each(|member| members.start(member));
     let mut session = members.session(leader);
     session.run("until get {key: a} => {kvs: [a]}");
-    full.iter().for_each(|disk| disk.make_room());
+    full.iter().for_each(|disk| disk.free_space());
     session.run("until puts b");
 }

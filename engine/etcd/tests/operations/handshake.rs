@@ -1,7 +1,6 @@
-//! A client that never finishes its handshake of TLS.
+//! Tests the timeout for a client that never completes its TLS handshake.
 
 use crate::common::members::Members;
-use crate::common::until;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -14,5 +13,5 @@ fn a_handshake_that_stalls_is_closed_and_delays_no_other_client() {
     members.session(0).run("puts a");
     (stream.set_read_timeout(Some(Duration::from_secs(90)))).unwrap();
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
-    until("the cause", || members.log("m0").find("took more than"));
+    members.wait_for_log(0, "took more than");
 }

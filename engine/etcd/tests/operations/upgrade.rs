@@ -1,11 +1,12 @@
-//! This release beside 0.3.0, which `build-releases` builds from the repository.
+//! Tests of compatibility with release 0.3.0, which `build-releases` builds from the Git history.
 
 use crate::common::members::Members;
 use crate::common::random::Random;
 use crate::common::script::Session;
-use crate::common::{PROGRAM, assert_has, output, until};
+use crate::common::{PROGRAM, assert_has, output};
 use quorate_etcd::api::messages::{Done, Empty, HashResponse, SnapshotResponse};
 use quorate_etcd::state::store::Command as Change;
+use quorate_testbed::{FailureDetection, MachineLock};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -13,6 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 fn older_release() -> String {
+    // The build must not run during a test that needs the whole machine.
+    let _machine = MachineLock::acquire().unwrap();
     let script = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../node/tests/quorum/build-releases"
@@ -22,9 +25,9 @@ fn older_release() -> String {
     dir.join("a60afe8-etcd").display().to_string()
 }
 
-/// A cluster of the older release, in which only the first member still runs it.
+/// Starts three members on the older release, and then upgrades all except member 0.
 fn mixed(flags: &str) -> Members {
-    let mut members = Members::new(3, flags);
+    let mut members = Members::new(3, flags).detection(FailureDetection::Default);
     members.program = older_release();
     let mut members = members.started();
     PROGRAM.clone_into(&mut members.program);
@@ -35,7 +38,8 @@ fn mixed(flags: &str) -> Members {
     members
 }
 
-/// Restarts a member with `program` while another one takes puts. Returns their keys.
+/// Restarts a member with `program` while a client writes through another member. Returns the keys
+/// of the acknowledged writes.
 fn switch(members: &mut Members, member: u16, program: &str, round: usize) -> Vec<String> {
     let (writer, is_done) = (members.session((member + 1) % 3), AtomicBool::new(false));
     thread::scope(|scope| {
@@ -61,7 +65,10 @@ fn switch(members: &mut Members, member: u16, program: &str, round: usize) -> Ve
 fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
     let flags = "--initial-cluster-token=ours \
                  --quorate metadata.log.max.record.bytes.between.snapshots=65536";
-    let (old, mut members) = (older_release(), Members::new(3, flags));
+    let (old, mut members) = (
+        older_release(),
+        Members::new(3, flags).detection(FailureDetection::Default),
+    );
     members.program.clone_from(&old);
     let (mut members, mut keys) = (members.started(), Vec::new());
     for (round, program) in [PROGRAM, &old]
@@ -72,7 +79,7 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
         keys.extend(switch(&mut members, round as u16 % 3, program, round));
         if round == 2 {
             let name = members.path("m0.etcd/__cluster_metadata-0/quorate-name");
-            until("the stored token", || {
+            members.wait_for("the stored token", || {
                 Path::new(&name).exists().then_some(())
             });
         }
@@ -88,7 +95,8 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
     }
 }
 
-/// Members compare hashes of these bytes, and each decides alone whether a write fits the quota.
+/// Releases must agree on both values, because members compare hashes of their serialized state,
+/// and each member decides independently whether a write fits the quota.
 #[test]
 fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
     let members = mixed("--quota-backend-bytes=40000");
@@ -139,8 +147,9 @@ fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
                 session.call("status {}").unwrap()["dbSize"].clone(),
             )
         };
-        // A backup has the term, which an election between the two would change.
-        until("equal states", || {
+        // A backup contains the Raft term, so an election between the two backups makes them
+        // differ.
+        members.wait_for("equal states", || {
             (of_member(&sessions[0]) == of_member(&sessions[1])).then_some(())
         });
     }
@@ -150,7 +159,7 @@ fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
 fn leases_are_renewed_through_a_leader_of_the_older_release() {
     let members = mixed("");
     let id = &members.session(0).call("status {}").unwrap()["header"]["member_id"];
-    until("the older leader", || {
+    members.wait_for("the older leader", || {
         let leader = members.roles()[0];
         let _ = (members.session(leader)).call(&format!("move {{targetID: {id}}}"));
         (leader == 0).then_some(())
@@ -180,7 +189,7 @@ fn new_calls_wait_for_the_upgrade_which_stops_an_older_observer() {
             "`quorate-etcd upgrade --endpoint URL`",
         );
     }
-    // The reason depends on who leads.
+    // The error message depends on which release the leader runs.
     members.run(&upgrade).unwrap_err();
     assert!(!Path::new(&members.path("m1.etcd/member")).exists());
     members.start(0);
@@ -189,7 +198,7 @@ fn new_calls_wait_for_the_upgrade_which_stops_an_older_observer() {
     members.flags += " --initial-cluster-state=existing";
     members.start(3);
     members.session(3).run("get {key: a} => {kvs: [a]}");
-    until("the upgrade", || members.run(&upgrade).ok());
+    members.wait_for("the upgrade", || members.run(&upgrade).ok());
     assert!(!members.end_of(3));
     members.session(1).run(&format!(
         "{add}
@@ -199,7 +208,7 @@ fn new_calls_wait_for_the_upgrade_which_stops_an_older_observer() {
     ));
     members.start(3);
     assert!(!members.end_of(3));
-    until("the sign for installers", || {
+    members.wait_for("the sign for installers", || {
         fs::metadata(members.path("m1.etcd/member/wal")).ok()
     });
 }
@@ -230,9 +239,7 @@ fn a_restored_member_goes_back_with_its_revision() {
     new.start(0);
     let written = new.session(0).call("put {key: c, value: d}").unwrap();
     let revision = written["header"]["revision"].as_str().unwrap();
-    until("a snapshot", || {
-        new.log("m0").find("made a snapshot of the log")
-    });
+    new.wait_for_log(0, "made a snapshot of the log");
     new.stop(0);
     new.program = older_release();
     new.start(0);

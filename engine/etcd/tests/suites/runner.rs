@@ -1,5 +1,6 @@
-//! Runs one test of a suite. The ports of the tests are fixed, so each gets its own network.
+//! Runs individual tests of etcd's suites. They use fixed ports, so each gets a network namespace.
 
+use crate::judges::built;
 use std::fmt;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -11,10 +12,10 @@ use tempfile::TempDir;
 const BUILT: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/judges");
 const LOGS: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/suites");
 const LIMIT: Duration = Duration::from_secs(150);
-/// Go prints this line at the limit, and then the stacks of all its threads.
+/// The line that a Go test prints when it times out, before the stacks of all its goroutines.
 const OVERDUE: &str = "panic: test timed out";
-/// The suites pass these on. They start hundreds of members, each of which would write 128 MiB of
-/// zeros to its first segments, and they log in for each command.
+/// Environment variables that the suites pass on to members, to make them cheaper. The suites start
+/// hundreds of members, each of which would preallocate 128 MiB, and log in for every command.
 const SETTINGS: [(&str, &str); 2] = [
     (
         "ETCD_QUORATE",
@@ -33,7 +34,7 @@ pub enum Verdict {
 }
 
 pub struct Report {
-    /// As `e2e/TestCtlV3Lock`.
+    /// The test's name including its suite, such as `e2e/TestCtlV3Lock`.
     pub test: String,
     pub verdict: Verdict,
     time: Duration,
@@ -61,7 +62,7 @@ impl fmt::Display for Report {
 }
 
 pub struct Runner {
-    /// It has links to the programs, under the names that the suites expect.
+    /// A directory of symlinks to the binaries, under the names that the suites expect.
     programs: TempDir,
 }
 
@@ -72,13 +73,14 @@ fn stdout(command: &mut Command) -> String {
     String::from_utf8(done.stdout).unwrap()
 }
 
-/// A command that runs its further arguments in new namespaces. All their processes end with it.
+/// Returns a command that runs its remaining arguments in new network and PID namespaces. All
+/// processes in them are killed when the command exits.
 fn isolated() -> Command {
     let mut command = Command::new("timeout");
     command
         .args(["--signal=KILL", &(LIMIT.as_secs() + 10).to_string()])
         .args(["unshare", "--net", "--pid", "--kill-child", "--mount-proc"])
-        // The shell stays, because process 1 must collect the orphans.
+        // The shell must not exec the test, because PID 1 has to reap orphaned processes.
         .args(["sh", "-c", r#"ip link set lo up && "$@"; exit $?"#, "-"])
         .stdin(Stdio::null())
         .env_clear();
@@ -90,9 +92,10 @@ fn isolated() -> Command {
 impl Runner {
     pub fn build(suites: &[&str]) -> Self {
         stdout(isolated().arg("true"));
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/judges/go/build");
         let tools = ["etcdctl", "etcdutl"];
-        stdout(Command::new(script).arg(BUILT).args(tools).args(suites));
+        for name in tools.iter().chain(suites) {
+            built(name);
+        }
         let programs = TempDir::new().unwrap();
         let ours = env!("CARGO_BIN_EXE_quorate-etcd").into();
         let etcd = std::env::var_os("REFERENCE").unwrap_or(ours);
@@ -124,7 +127,8 @@ impl Runner {
             .arg(format!("-test.timeout={}s", LIMIT.as_secs()))
             .arg("-bin-dir")
             .arg(self.programs.path())
-            // Most tests of `common` would run on a third cluster, with automatic TLS.
+            // Otherwise most tests of `common` would also run on a third cluster, with automatic
+            // TLS.
             .env("E2E_TEST_MINIMAL", "true")
             .envs(SETTINGS)
             .env("TMPDIR", dir.path())
@@ -134,7 +138,7 @@ impl Runner {
             .status()
             .unwrap();
         let (time, text) = (start.elapsed(), read(&log));
-        // The results of its subtests have a slash after the name.
+        // The space after the name excludes subtests, whose names continue with a slash.
         let ended_with = |word| status.success() && text.contains(&format!("--- {word}: {name} ("));
         let verdict = match () {
             () if ended_with("PASS") => Verdict::Passed,

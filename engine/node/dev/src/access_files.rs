@@ -1,4 +1,5 @@
-//! The users and rules that a new voter takes over. They may have changed since the first start.
+//! Copies the current users and ACL rules from the existing voters to a new one. They may have
+//! changed since the quorum was created.
 
 use super::DevError;
 use quorate_config::ServerConfig;
@@ -8,11 +9,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// The texts of both files. A missing file is `None`.
+/// The contents of the users file and the ACL file, with `None` for a missing file.
 pub(super) struct AccessFiles([Option<String>; 2]);
 
 impl AccessFiles {
-    /// Reads the files of `voters`. Each must have the same entries, and the settings `new`.
+    /// Reads the users and ACL rules of `voters`. Fails if the voters disagree, or if their
+    /// security settings differ from `new`.
     pub(super) fn shared_by(
         voters: &[&ServerConfig],
         new: &NodeSettings,
@@ -25,7 +27,7 @@ impl AccessFiles {
                 ))
             };
             let own = &voter.security;
-            if guards(own) != guards(new) {
+            if access_settings(own) != access_settings(new) {
                 return Err(refuse(
                     "its security settings were edited, and a new voter would lack these changes. \
                      Set the node up by hand, and run `quorate quorum add-voter`"
@@ -49,7 +51,7 @@ impl AccessFiles {
         Ok(shared.expect("a quorum has a voter"))
     }
 
-    /// Writes the files of the node with these settings.
+    /// Writes the users and ACL rules to the paths named in `settings`.
     pub(super) fn install(&self, settings: &NodeSettings) -> Result<(), DevError> {
         for (path, text) in paths(settings).into_iter().zip(&self.0) {
             if let (Some(path), Some(text)) = (path, text) {
@@ -70,8 +72,8 @@ impl AccessFiles {
     }
 }
 
-/// The settings that decide on logins and rights.
-fn guards(settings: &NodeSettings) -> impl PartialEq {
+/// Returns the authentication and authorization settings as one comparable value.
+fn access_settings(settings: &NodeSettings) -> impl PartialEq {
     let protocols: Vec<_> = settings.listeners.iter().map(|one| one.protocol).collect();
     let rules = (settings.rules_file.is_some(), settings.allows_without_rule);
     (protocols, rules, &settings.values, &settings.super_users)

@@ -1,4 +1,5 @@
-//! Where a command looks for a quorum if no flag and no variable names one.
+//! The bootstrap servers that commands use when neither a flag nor an environment variable names
+//! any.
 
 use crate::layout::BASE_PORT;
 use crate::plan::{ID_MAX, PEER_PORTS};
@@ -6,19 +7,21 @@ use quorate_raft::Endpoint;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// A connection on this machine takes longer only if the listener's queue is full.
-const PATIENCE: Duration = Duration::from_millis(100);
+/// The timeout for probing a local port. A loopback connection takes longer only if the listen
+/// backlog is full.
+const TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The client port of voter 1 of `quorate dev`, and those of its other voters that run.
+/// Returns the default client address of voter 1 of `quorate dev`, followed by those of its other
+/// running voters.
 ///
-/// Another quorum may use the ports after 9092, and must not get the writes while voter 1 is down.
-/// So a port counts only if the voter's port for peers is open too.
+/// An unrelated quorum may use the ports after 9092, and must not receive writes while voter 1 is
+/// down. Such a port is therefore included only if the matching peer port is open too.
 #[doc(hidden)]
 #[must_use]
 pub fn default_servers() -> Vec<Endpoint> {
     let is_open = |port: u16| {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        TcpStream::connect_timeout(&address, PATIENCE).is_ok()
+        TcpStream::connect_timeout(&address, TIMEOUT).is_ok()
     };
     let others = (BASE_PORT + 1..)
         .take(ID_MAX as usize - 1)

@@ -1,9 +1,15 @@
-//! What `quorate dev` keeps on disk: `<dir>/voter-<id>/` with the voter's data and
-//! `server.properties`.
+//! The on-disk layout of a `quorate dev` quorum.
 //!
-//! Made once. Later starts take the files as they are, so an operator may edit them; only files
-//! that are still as they were made are made anew, for another base port or after a move of the
-//! directory.
+//! ```text
+//! <dir>/voter-<id>/       data, server.properties and log.txt of one voter
+//! <dir>/certs/            certificates and client settings, with --secure
+//! <dir>/removed-voters    IDs of former voters, which are never reused
+//! ```
+//!
+//! The files are generated on first use, and the user may edit them. When the base port changes or
+//! the directory moves, the configurations are regenerated, but an edited file is never
+//! overwritten. A voter that lost its data is never reformatted, because it would have forgotten
+//! its votes.
 
 use super::access_files::AccessFiles;
 use super::plan::{ID_MAX, Plan, check_ports, voter_dir};
@@ -20,10 +26,10 @@ use std::{fs, io};
 const VOTERS: u8 = 3;
 pub(super) const BASE_PORT: u16 = 9092;
 const PROPERTIES: &str = "server.properties";
-/// In the directory of the quorum: the ids of the voters that were removed, one in a line.
+/// The name of the file in the quorum's directory that lists the removed voters' IDs, one per line.
 const REMOVED: &str = "removed-voters";
 
-/// One voter's place.
+/// The ID, directory and configuration of one voter.
 #[derive(Clone, Debug)]
 pub(super) struct VoterPlan {
     pub id: NodeId,
@@ -32,40 +38,40 @@ pub(super) struct VoterPlan {
 }
 
 impl VoterPlan {
-    /// Where it serves clients.
+    /// Returns the voter's advertised client address, if it has a client listener.
     pub(super) fn address(&self) -> Option<&Endpoint> {
         let listener = self.config.client_listeners.first();
         listener.map(|listener| &listener.advertised)
     }
 
-    /// Where it serves its peers.
+    /// Returns the voter's advertised address for Raft traffic.
     pub(super) fn peer_address(&self) -> &Endpoint {
         &self.config.raft_listener().advertised
     }
 
-    /// Where it shows itself, unless it does not.
+    /// Returns the URL of the voter's status page, if it has an admin listener.
     pub(super) fn page_address(&self) -> Option<String> {
         let listener = self.config.admin_listener.as_ref();
         listener.map(|endpoint| format!("http://{endpoint}/"))
     }
 
-    /// Where its process writes its log.
+    /// Returns the path of the file that receives the voter's log messages.
     pub(super) fn log_path(&self) -> PathBuf {
         self.dir.join("log.txt")
     }
 }
 
-/// The whole directory, ready for a start.
+/// A validated quorum directory whose voters are ready to start.
 #[derive(Clone, Debug)]
 pub(super) struct Layout {
     pub dir: PathBuf,
     pub cluster_id: String,
-    /// Ids from 1, ascending.
+    /// The voters, sorted by ID.
     pub voters: Vec<VoterPlan>,
 }
 
 impl Layout {
-    /// The quorum in `options.dir`, made if there is none.
+    /// Loads the quorum in `options.dir`, creating it if it does not exist.
     pub(super) fn prepare(options: &DevOptions, is_secure: bool) -> Result<Self, DevError> {
         if !has_voters(&options.dir)? {
             let count = options.voters.unwrap_or(VOTERS);
@@ -83,15 +89,17 @@ impl Layout {
         Ok(layout)
     }
 
-    /// Whether its listeners are encrypted.
+    /// Returns whether any voter has a secured listener.
     pub(super) fn is_secure(&self) -> bool {
         self.voters
             .iter()
             .any(|voter| voter.config.security.is_secured())
     }
 
+    /// Checks that no voter of this quorum is running.
+    ///
     /// # Errors
-    /// `InUse` if another process has the directory of a voter.
+    /// Returns `InUse` if another process has locked a voter's directory.
     pub(super) fn check_unused(&self) -> Result<(), DevError> {
         match self.running() {
             Some(id) => Err(DevError::InUse {
@@ -102,8 +110,8 @@ impl Layout {
         }
     }
 
-    /// A voter whose directory some process has. The voter itself reports everything else that is
-    /// wrong with its lock.
+    /// Returns the ID of a voter whose directory is locked by a running process, if any. Other lock
+    /// errors are left for the voter to report.
     pub(super) fn running(&self) -> Option<NodeId> {
         let mut voters = self.voters.iter();
         let in_use = voters.find(|voter| {
@@ -113,7 +121,8 @@ impl Layout {
         in_use.map(|voter| voter.id)
     }
 
-    /// The quorum in `options.dir`.
+    /// Loads the existing quorum in `options.dir`, updating its configuration files if the path or
+    /// base port changed.
     pub(super) fn existing(options: &DevOptions) -> Result<Self, DevError> {
         if !has_voters(&options.dir)? {
             let dir = options.dir.clone();
@@ -147,7 +156,7 @@ impl Layout {
         })
     }
 
-    /// The id of the next voter: one that no voter has ever had.
+    /// Returns the ID for a new voter, which is higher than that of any current or removed voter.
     pub(super) fn next_id(&self) -> Result<NodeId, DevError> {
         let known = self.voters.iter().map(|voter| voter.id);
         let last = known.chain(removed_ids(&self.dir)?).max();
@@ -159,7 +168,7 @@ impl Layout {
         Ok(next)
     }
 
-    /// The users and rules of a secured quorum, for a node with this configuration.
+    /// Returns the users and ACL rules to copy to `node`, or `None` if the quorum is not secured.
     pub(super) fn access_files(
         &self,
         node: &ServerConfig,
@@ -169,7 +178,8 @@ impl Layout {
         self.is_secure().then(shared).transpose()
     }
 
-    /// Makes the directory of one more node. It is no voter before the quorum adds it.
+    /// Creates and formats the directory of an additional node, which is an observer until the
+    /// quorum adds it as a voter.
     pub(super) fn make_next(&self, now_s: u64) -> Result<VoterPlan, DevError> {
         let id = self.next_id()?;
         let first = self
@@ -208,7 +218,7 @@ impl Layout {
     }
 }
 
-/// Notes that `id` is no voter any more. Its data stays.
+/// Records that voter `id` was removed, without deleting its data.
 pub(super) fn note_removed(dir: &Path, id: NodeId) -> Result<(), DevError> {
     let mut ids = removed_ids(dir)?;
     ids.insert(id);
@@ -217,7 +227,7 @@ pub(super) fn note_removed(dir: &Path, id: NodeId) -> Result<(), DevError> {
         .map_err(DevError::io("write removed-voters in", dir))
 }
 
-/// The voters that were removed.
+/// Returns the IDs of all removed voters.
 pub(super) fn removed_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
     let path = dir.join(REMOVED);
     match fs::read_to_string(&path) {
@@ -230,7 +240,8 @@ pub(super) fn removed_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
     }
 }
 
-/// A voter that was added since, once its directory is ready.
+/// Finds a newly added voter: one that is neither in `known` nor removed, and whose directory is
+/// fully formatted.
 pub(super) fn added_voter(dir: &Path, known: &[NodeId]) -> Result<Option<VoterPlan>, DevError> {
     let removed = removed_ids(dir)?;
     for id in found_ids(dir)? {
@@ -248,8 +259,8 @@ pub(super) fn added_voter(dir: &Path, known: &[NodeId]) -> Result<Option<VoterPl
     Ok(None)
 }
 
-/// Writes the files of all voters and formats their directories, for one new cluster whose voters
-/// can change.
+/// Creates a new cluster with a dynamic voter set, by writing each voter's configuration and
+/// formatting its directory.
 fn make(
     dir: &Path,
     base_port: u16,
@@ -281,7 +292,7 @@ fn make(
     for id in &plan.ids {
         make_dir(&plan.dir, *id)?;
         if plan.is_secure {
-            secure::equip(&plan.dir, &voter_dir(&plan.dir, *id))?;
+            secure::install_users(&plan.dir, &voter_dir(&plan.dir, *id))?;
         }
         write_properties(&plan, *id)?;
         let request = FormatRequest {
@@ -297,7 +308,7 @@ fn make(
 fn make_dir(dir: &Path, id: NodeId) -> Result<(), DevError> {
     let dir = voter_dir(dir, id);
     fs::create_dir_all(&dir).map_err(DevError::io("create the directory", &dir))?;
-    // Where it stays on, every start warns of it.
+    // A failure is not fatal, and every start warns if copy-on-write is still enabled.
     let _ = switch_copy_on_write_off(&dir);
     Ok(())
 }
@@ -309,8 +320,8 @@ fn write_properties(plan: &Plan, id: NodeId) -> Result<(), DevError> {
         .map_err(DevError::io("write server.properties in", &dir))
 }
 
-/// The voters that are there, and those that their files name, ascending. Without the removed ones
-/// and those that were being made when somebody stopped that.
+/// Returns the sorted IDs of the formatted voters and of all voters named in their configurations.
+/// Removed voters are skipped. So are half-created directories, unless no voter is formatted.
 fn voter_ids(dir: &Path) -> Result<Vec<NodeId>, DevError> {
     let removed = removed_ids(dir)?;
     let found = found_ids(dir)?;
@@ -331,13 +342,13 @@ fn voter_ids(dir: &Path) -> Result<Vec<NodeId>, DevError> {
     Ok(ids.difference(&removed).copied().collect())
 }
 
-/// Makes all files anew if the base port or the place of the directory changed since, or if they
-/// are of a time without admin listeners.
+/// Regenerates the configuration files if the base port changed, the directory moved, or they
+/// predate admin listeners. Fails if an edited file would have to change.
 fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<(), DevError> {
     let Some(first) = ids.first() else {
         return Ok(());
     };
-    // Edited beyond recognition: taken as it is.
+    // The file no longer resembles a generated one, so leave everything unchanged.
     let Some(old) = Plan::of(&read_config(dir, *first)?) else {
         return Ok(());
     };
@@ -353,7 +364,7 @@ fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<
         let path = properties_path(dir, *id);
         let text = text_of(&fs::read(&path).map_err(DevError::io("read", &path))?);
         let made = Plan::of(&config);
-        let made = made.filter(|plan| plan.has_made(*id, &text).unwrap_or(false));
+        let made = made.filter(|plan| plan.is_unedited(*id, &text).unwrap_or(false));
         let Some(made) = made else {
             if must_change {
                 let reason = if is_moved {
@@ -374,7 +385,7 @@ fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<
             changes.push((*id, plan));
         }
     }
-    // The first voter last: the next start compares with its file.
+    // Write the first voter's file last, because the next start uses it to detect changes.
     for (id, plan) in changes.iter().rev() {
         write_properties(plan, *id)?;
     }
@@ -389,12 +400,12 @@ fn absolute(dir: &Path) -> Result<PathBuf, DevError> {
     fs::canonicalize(dir).map_err(DevError::io("find the directory", dir))
 }
 
-/// Whether a voter's directory, of whatever id, is in `dir`.
+/// Returns whether `dir` contains any voter directory.
 fn has_voters(dir: &Path) -> Result<bool, DevError> {
     found_ids(dir).map(|ids| !ids.is_empty())
 }
 
-/// The ids that have a directory.
+/// Returns the IDs of all `voter-<id>` directories in `dir`.
 fn found_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
     let mut ids = BTreeSet::new();
     let entries = match fs::read_dir(dir) {
@@ -425,7 +436,7 @@ fn read_config(dir: &Path, id: NodeId) -> Result<ServerConfig, DevError> {
     Ok(ServerConfig::from_file(&path)?)
 }
 
-/// The cluster of a voter whose data is all there.
+/// Returns a voter's cluster ID, or an error if its data directory is incomplete.
 fn read_cluster_id(dir: &Path, voter: &VoterPlan) -> Result<String, DevError> {
     match format::check_formatted(&voter.config) {
         Ok(meta) => Ok(meta.cluster_id),
@@ -464,7 +475,8 @@ mod tests {
         layout.voters.iter().map(addresses).collect()
     }
 
-    /// Made directly: the file system under the tests need not be one for logs.
+    /// Creates a quorum without the file system check, which the tests' temporary directory might
+    /// fail.
     fn made(dir: &Path, base_port: u16, count: u8) -> Layout {
         make(dir, base_port, count, 0, false).unwrap();
         Layout::existing(&options(dir)).unwrap()

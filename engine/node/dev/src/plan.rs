@@ -1,37 +1,38 @@
-//! The configuration of each voter of `quorate dev`, as it writes it.
+//! Generates the configuration file of each `quorate dev` voter.
 //!
-//! A file says itself from what it was made: from which base port on, in which directory, and with
-//! which voters. So it can be told whether somebody has edited it.
+//! The inputs (base port, directory and voter IDs) can be recovered from a generated file.
+//! Generating it again and comparing the text therefore shows whether the user has edited it.
 
 use super::{DevError, secure};
 use quorate_config::ServerConfig;
 use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, PathBuf};
 
-/// Distance of a voter's peer port from its client port.
+/// The offset from a voter's client port to its peer port.
 pub(super) const PEER_PORTS: u16 = 100;
-/// Distance of its admin port.
+/// The offset from a voter's client port to its admin port.
 const ADMIN_PORTS: u16 = 150;
-/// With a higher one the client port would be the peer port of another voter.
+/// The highest voter ID, chosen so that the client, peer and admin port ranges do not overlap.
 pub(super) const ID_MAX: NodeId = 49;
 
-/// What decides the content of a voter's file.
+/// The inputs from which a voter's configuration file is generated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// Of the whole quorum.
+    /// The quorum's directory, which contains all voter directories.
     pub(super) dir: PathBuf,
     /// Client port of voter 1.
     pub(super) base_port: u16,
-    /// The voters that the file names.
+    /// The IDs of the voters listed in the configuration.
     pub(super) ids: Vec<NodeId>,
-    /// It names them as the only ones for ever (`controller.quorum.voters`).
+    /// Whether the voter set is static (`controller.quorum.voters`).
     pub(super) is_fixed: bool,
-    /// Its listeners are encrypted.
+    /// Whether the listeners use TLS.
     pub(super) is_secure: bool,
 }
 
 impl Plan {
-    /// From what the file of `config` was made; `None` if it was edited beyond recognition.
+    /// Recovers the inputs from which `config` was generated, or returns `None` if edits made that
+    /// impossible.
     pub(super) fn of(config: &ServerConfig) -> Option<Self> {
         let own_port = config.client_listeners.first()?.bind.port;
         let rank = u16::try_from(config.node_id.checked_sub(1)?).ok()?;
@@ -59,7 +60,7 @@ impl Plan {
         })
     }
 
-    /// Where the peers of voter `id` reach it.
+    /// Returns the address of voter `id`'s controller listener.
     pub(super) fn peer_endpoint(&self, id: NodeId) -> Endpoint {
         Endpoint {
             host: "127.0.0.1".into(),
@@ -67,7 +68,7 @@ impl Plan {
         }
     }
 
-    /// The text of voter `id`'s configuration.
+    /// Generates the contents of voter `id`'s `server.properties`.
     pub(super) fn properties(&self, id: NodeId) -> Result<String, DevError> {
         let admin_port = self.client_port(id) + ADMIN_PORTS;
         let rest = self.properties_without_admin(id)?;
@@ -80,7 +81,8 @@ impl Plan {
         ))
     }
 
-    /// The text as it was made before there were admin listeners.
+    /// Generates the base configuration, which was the whole file in releases without admin
+    /// listeners.
     fn properties_without_admin(&self, id: NodeId) -> Result<String, DevError> {
         let log_dir = voter_dir(&self.dir, id);
         let unusable = |path: &&str| path.contains([',', '\n', '\r']) || path.ends_with(' ');
@@ -112,8 +114,8 @@ impl Plan {
         ))
     }
 
-    /// Whether `text` is one that was made for voter `id`, and never edited.
-    pub(super) fn has_made(&self, id: NodeId, text: &str) -> Result<bool, DevError> {
+    /// Returns whether `text` is an unedited generated configuration for voter `id`.
+    pub(super) fn is_unedited(&self, id: NodeId, text: &str) -> Result<bool, DevError> {
         Ok(text == self.properties(id)? || text == self.properties_without_admin(id)?)
     }
 
@@ -123,8 +125,10 @@ impl Plan {
     }
 }
 
+/// Checks that all voters up to ID `last` get valid port numbers.
+///
 /// # Errors
-/// If voter `last` would need a port that does not exist.
+/// Fails if a port would exceed 65535.
 pub(super) fn check_ports(base_port: u16, last: NodeId) -> Result<(), DevError> {
     let rank = u32::try_from(last - 1).unwrap_or_default();
     let last = u32::from(base_port) + u32::from(ADMIN_PORTS) + rank;

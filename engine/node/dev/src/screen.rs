@@ -1,19 +1,19 @@
-//! Where the supervisor's words go: a table redrawn in place on a terminal, plain lines elsewhere.
+//! The supervisor's output: messages, and on a terminal a status table that is redrawn in place.
 
 use std::io::{self, IsTerminal, Write};
 
-/// Up by some lines, then erase to the end of the screen.
+/// The ANSI sequence that erases from the cursor to the end of the screen.
 const ERASE_BELOW: &str = "\x1b[J";
-/// Lines longer than the terminal is wide are cut, so that a table stays as many lines as it has.
+/// The ANSI sequence that disables line wrapping, so that each table row occupies exactly one line.
 const WRAP_OFF: &str = "\x1b[?7l";
 const WRAP_ON: &str = "\x1b[?7h";
 
-/// Standard output as the supervisor uses it.
+/// An output stream that keeps a live table below the printed messages.
 pub(super) struct Screen<W: Write> {
     out: W,
     is_terminal: bool,
     table: Vec<String>,
-    /// Lines of the table that are on the terminal now.
+    /// The number of table lines currently on the terminal.
     drawn: usize,
 }
 
@@ -35,19 +35,20 @@ impl<W: Write> Screen<W> {
         }
     }
 
-    /// Whether a table can be redrawn in place.
+    /// Returns whether the output is a terminal, where the table can be redrawn in place.
     pub(super) fn is_terminal(&self) -> bool {
         self.is_terminal
     }
 
-    /// A line that stays.
-    pub(super) fn say(&mut self, line: &str) -> io::Result<()> {
+    /// Prints a permanent line above the table.
+    pub(super) fn print_line(&mut self, line: &str) -> io::Result<()> {
         self.erase()?;
         writeln!(self.out, "{line}")?;
         self.draw()
     }
 
-    /// The table as it is now. Nothing happens elsewhere than on a terminal, or without a change.
+    /// Replaces the displayed table. Does nothing if it is unchanged or the output is not a
+    /// terminal.
     pub(super) fn show(&mut self, table: Vec<String>) -> io::Result<()> {
         if !self.is_terminal || (table == self.table && self.drawn > 0) {
             return Ok(());
@@ -57,7 +58,7 @@ impl<W: Write> Screen<W> {
         self.draw()
     }
 
-    /// Takes the table away for good.
+    /// Erases the table, so that later messages do not redraw it.
     pub(super) fn end_table(&mut self) -> io::Result<()> {
         self.erase()?;
         self.table.clear();
@@ -99,7 +100,7 @@ mod tests {
     fn a_table_is_redrawn_in_place_below_what_was_said() {
         let text = written(true, |screen| {
             screen.show(vec!["a".into(), "b".into()]).unwrap();
-            screen.say("gone").unwrap();
+            screen.print_line("gone").unwrap();
             screen.show(vec!["c".into()]).unwrap();
         });
         let erase = "\r\x1b[2A\x1b[J";
@@ -122,7 +123,7 @@ mod tests {
         let text = written(true, |screen| {
             screen.show(vec!["a".into()]).unwrap();
             screen.end_table().unwrap();
-            screen.say("stopped").unwrap();
+            screen.print_line("stopped").unwrap();
         });
         assert_eq!(text, "\x1b[?7la\n\x1b[?7h\r\x1b[1A\x1b[Jstopped\n");
     }
@@ -131,7 +132,7 @@ mod tests {
     fn elsewhere_there_are_plain_lines_and_no_table() {
         let text = written(false, |screen| {
             screen.show(vec!["a".into()]).unwrap();
-            screen.say("gone").unwrap();
+            screen.print_line("gone").unwrap();
         });
         assert_eq!(text, "gone\n");
     }

@@ -1,4 +1,4 @@
-//! What `quorate dev --secure` adds: certificates, a user, and the files that clients need.
+//! Generates the certificates, user and client settings for `quorate dev --secure`.
 
 use super::DevError;
 use super::certs::Authority;
@@ -9,24 +9,24 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// The user that is made. It may do everything.
+/// The name of the generated super user.
 const USER: &str = "dev";
-/// The name in the certificate of the voters.
+/// The common name of the certificate that all voters share.
 const NODE: &str = "node";
-/// Days for which the certificates count.
+/// The validity period of the voters' certificate, in days.
 const DAYS: u64 = 825;
 
-/// In the directory of the quorum.
+/// Returns the certificate directory of the quorum in `dir`.
 pub(super) fn certs_dir(dir: &Path) -> PathBuf {
     dir.join("certs")
 }
 
-/// The settings of clients.
+/// Returns the path of the quorum's `client.properties`.
 pub(super) fn client_file(dir: &Path) -> PathBuf {
     certs_dir(dir).join("client.properties")
 }
 
-/// How the supervisor reaches the voters in `dir`.
+/// Loads the client security settings of the quorum in `dir`, defaulting to plaintext.
 pub(super) fn security(dir: &Path) -> Result<ClientSecurity, DevError> {
     let path = client_file(dir);
     match path.exists() {
@@ -36,7 +36,7 @@ pub(super) fn security(dir: &Path) -> Result<ClientSecurity, DevError> {
     }
 }
 
-/// The lines for the configuration of each voter.
+/// Returns the security settings to append to each voter's configuration.
 pub(super) fn properties(dir: &Path) -> String {
     let certs = certs_dir(dir).display().to_string().replace('\\', "\\\\");
     format!(
@@ -50,7 +50,7 @@ pub(super) fn properties(dir: &Path) -> String {
     )
 }
 
-/// Makes certificates and the user of a new quorum.
+/// Creates the certificates, the user and the client settings of a new quorum.
 pub(super) fn make(dir: &Path, now_s: u64) -> Result<(), DevError> {
     let certs = certs_dir(dir);
     let authority = Authority::open(&certs, now_s)?;
@@ -86,8 +86,8 @@ pub(super) fn make(dir: &Path, now_s: u64) -> Result<(), DevError> {
     written.map_err(DevError::io("write", &path))
 }
 
-/// Gives one of the first voters the first user.
-pub(super) fn equip(dir: &Path, voter_dir: &Path) -> Result<(), DevError> {
+/// Copies the initial users file into a voter's directory.
+pub(super) fn install_users(dir: &Path, voter_dir: &Path) -> Result<(), DevError> {
     let users = voter_dir.join("users.txt");
     fs::copy(certs_dir(dir).join("users.txt"), &users)
         .map(drop)

@@ -1,7 +1,7 @@
-//! Asks the voters how the quorum is: DescribeQuorum on their client listeners, over plain sockets.
+//! Polls the quorum's state by sending DescribeQuorum to the voters' client listeners.
 //!
-//! A thread of its own, since a voter that is stopped or gone responds late or not at all. It sends
-//! what it learns to the supervisor and decides nothing.
+//! Polling has its own thread, because a suspended or dead voter responds late or never. The thread
+//! only forwards the results to the supervisor.
 
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{Endpoint, Offset};
@@ -12,30 +12,32 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{io, thread};
 
-/// Between two rounds. Short enough that a table looks alive.
+/// The polling interval, short enough for the table to look live.
 const INTERVAL: Duration = Duration::from_millis(400);
-/// Between two rounds as long as no leader commits: an election takes about a second.
+/// The polling interval while no leader has committed. It is short because an election takes only
+/// about a second.
 const INTERVAL_WITHOUT_LEADER: Duration = Duration::from_millis(50);
-/// A voter on this machine that does not respond within this time is taken for silent.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// The time after which a local voter is considered unresponsive.
+const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// What the supervisor reacts to.
+/// An input to the supervisor's event loop.
 pub(super) enum Event {
-    /// A signal to this process.
+    /// This process received the given signal.
     Signal(i32),
-    /// What the quorum said; `None` if no voter says that it leads.
+    /// The result of a status poll, or `None` if no voter responded as the leader.
     Status(Option<QuorumStatus>),
 }
 
-/// Whether the leader has committed in its epoch; before that it takes no records.
+/// Returns whether the leader has committed a record in its epoch, and is therefore ready for
+/// clients.
 pub(super) fn commits(status: &QuorumStatus) -> bool {
     status.high_watermark > Offset(0)
 }
 
-/// Client addresses of the voters, which may change.
+/// The voters' client addresses, shared with the polling thread and updated when the voters change.
 pub(super) type Addresses = Arc<Mutex<Vec<Endpoint>>>;
 
-/// Asks in turns until `stop` is dropped.
+/// Spawns the polling thread, which runs until the sender of `stop` is dropped.
 pub(super) fn start(
     voters: Addresses,
     topic: String,
@@ -45,7 +47,7 @@ pub(super) fn start(
 ) -> io::Result<()> {
     let run = move || {
         let connect = |Endpoint { host, port }| {
-            BlockingClient::connect(&host, port, "quorate-describe", PATIENCE, &security).ok()
+            BlockingClient::connect(&host, port, "quorate-describe", TIMEOUT, &security).ok()
         };
         let mut leader: Option<BlockingClient> = None;
         loop {

@@ -1,4 +1,11 @@
-//! The loop of `quorate dev`: what happens to the voters, what is told, how it all ends.
+//! The event loop of `quorate dev`, which starts, monitors and stops the voters.
+//!
+//! Two threads feed one channel: one forwards signals, and the other polls the quorum's status.
+//! SIGCHLD reports that a voter has exited. Each status update redraws the table and, once there
+//! has been a leader, checks the directory for added or removed voters.
+//!
+//! Any other signal starts the shutdown. The voters get SIGTERM, followed by SIGKILL after a
+//! timeout or a second signal.
 
 use super::layout::{self, Layout, VoterPlan};
 use super::screen::Screen;
@@ -20,18 +27,19 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{fs, thread};
 
-/// With `--json` a script waits for the line: a leader that is not there by then never comes.
+/// The maximum time to wait for the first leader with `--json`, so that a calling script does not
+/// hang.
 const LEADER_WAIT: Duration = Duration::from_secs(60);
-/// What a voter gets to stop gracefully.
+/// The time that voters get to shut down gracefully before they are killed.
 const STOP_WAIT: Duration = Duration::from_secs(10);
 
-/// The one line of `--json`.
+/// The JSON line that `--json` prints once the quorum is ready.
 #[derive(Serialize)]
 struct Ready<'a> {
     cluster_id: &'a str,
     leader_id: NodeId,
     voters: Vec<ReadyVoter>,
-    /// The settings of clients, if the listeners are secured.
+    /// The path of the client settings file, if the quorum is secured.
     #[serde(skip_serializing_if = "Option::is_none")]
     command_config: Option<PathBuf>,
 }
@@ -41,13 +49,13 @@ struct ReadyVoter {
     id: NodeId,
     address: String,
     peer_address: String,
-    /// The URL of its page; null if it has none.
+    /// The URL of the voter's status page, or null if it has no admin listener.
     admin_address: Option<String>,
     pid: u32,
     dir: PathBuf,
 }
 
-/// The voters' parent.
+/// The state of the parent process that runs and monitors the voters.
 pub(super) struct Supervisor {
     dir: PathBuf,
     cluster_id: String,
@@ -56,27 +64,27 @@ pub(super) struct Supervisor {
     json: bool,
     screen: Screen<io::Stdout>,
     events: Receiver<Event>,
-    /// Removed voters that are stopping.
+    /// The IDs of removed voters that are still shutting down.
     leaving: Vec<NodeId>,
     program: PathBuf,
     logging: VoterLogging,
     addresses: Addresses,
-    /// Ends the asking when dropped.
-    _asking: Sender<()>,
+    /// A guard that stops the status polling thread when dropped.
+    _polling: Sender<()>,
     status: Option<QuorumStatus>,
-    /// The last leader that was told of, and its epoch.
-    told: Option<(NodeId, Epoch)>,
+    /// The most recently announced leader and its epoch, or `None` before the first leader.
+    announced: Option<(NodeId, Epoch)>,
 }
 
 impl Supervisor {
-    /// Starts all voters, and the asking.
+    /// Starts all voters and the status polling thread.
     pub(super) fn start(layout: &Layout, options: &DevOptions) -> Result<Self, DevError> {
         let (sender, events) = channel();
         forward_signals(sender.clone()).map_err(DevError::io("handle signals of", &layout.dir))?;
         let program = std::env::current_exe().map_err(DevError::io("find", "this program"))?;
         let mut voters = Vec::new();
         for plan in &layout.voters {
-            // If one cannot be started, those before it end with this process.
+            // If this fails, the voters that were already started exit together with this process.
             voters.push(VoterProcess::start(
                 &program,
                 plan.clone(),
@@ -86,7 +94,7 @@ impl Supervisor {
         let asked = layout.voters.iter().filter_map(VoterPlan::address);
         let addresses = Addresses::new(Mutex::new(asked.cloned().collect()));
         let topic = layout.voters[0].config.topic_name.clone();
-        let (asking, stop) = channel();
+        let (polling, stop) = channel();
         let security = secure::security(&layout.dir)?;
         status::start(Addresses::clone(&addresses), topic, security, sender, stop)
             .map_err(DevError::io("start a thread for", &layout.dir))?;
@@ -102,15 +110,18 @@ impl Supervisor {
             program,
             logging: options.logging,
             addresses,
-            _asking: asking,
+            _polling: polling,
             status: None,
-            told: None,
+            announced: None,
         })
     }
 
-    /// Runs until a signal says stop. `only_for_trials` is what the file system does not promise.
+    /// Supervises the voters until a stop signal or an error, then stops them. `only_for_trials` is
+    /// a file system warning to print first.
     pub(super) fn run(mut self, only_for_trials: Option<OnlyForTrials>) -> Result<(), DevError> {
-        let outcome = self.greet(only_for_trials).and_then(|()| self.watch());
+        let outcome = self
+            .print_banner(only_for_trials)
+            .and_then(|()| self.watch());
         self.stop();
         outcome
     }
@@ -118,14 +129,14 @@ impl Supervisor {
     fn watch(&mut self) -> Result<(), DevError> {
         let deadline = now() + LEADER_WAIT;
         loop {
-            let patience = deadline.saturating_duration_since(now());
-            if self.json && self.told.is_none() && patience.is_zero() {
+            let remaining = deadline.saturating_duration_since(now());
+            if self.json && self.announced.is_none() && remaining.is_zero() {
                 return Err(DevError::NoLeader {
                     seconds: LEADER_WAIT.as_secs(),
                     dir: self.dir.clone(),
                 });
             }
-            // The asking thread sends several events a second, so this does not wait long.
+            // The polling thread sends several events per second, so this does not block for long.
             match self.events.recv() {
                 Ok(Event::Signal(SIGCHLD)) => self.on_child()?,
                 Ok(Event::Signal(_)) | Err(_) => return Ok(()),
@@ -134,7 +145,7 @@ impl Supervisor {
         }
     }
 
-    fn greet(&mut self, only_for_trials: Option<OnlyForTrials>) -> Result<(), DevError> {
+    fn print_banner(&mut self, only_for_trials: Option<OnlyForTrials>) -> Result<(), DevError> {
         if let Some(reason) = only_for_trials {
             self.warn(&format!("warning: {reason}"))?;
         }
@@ -144,11 +155,11 @@ impl Supervisor {
             self.cluster_id,
             self.dir.display()
         );
-        self.say(&greeting)?;
+        self.print_line(&greeting)?;
         if let Some(path) = self.client_file() {
             let lines = fs::read_to_string(&path).map_err(DevError::io("read", &path))?;
             let path = path.display();
-            self.say(&format!(
+            self.print_line(&format!(
                 "clients need these settings (--command-config {path}):\n{lines}"
             ))?;
         }
@@ -162,10 +173,10 @@ impl Supervisor {
             )
         };
         let rows: Vec<_> = self.rows.iter().map(row).collect();
-        rows.iter().try_for_each(|line| self.say(line))
+        rows.iter().try_for_each(|line| self.print_line(line))
     }
 
-    /// Starts voters that somebody has added, and stops those that were removed.
+    /// Starts newly added voters and stops removed ones.
     fn follow_changes(&mut self) -> Result<(), DevError> {
         let known: Vec<NodeId> = self.rows.iter().map(|row| row.id).collect();
         if let Some(plan) = layout::added_voter(&self.dir, &known)? {
@@ -173,7 +184,7 @@ impl Supervisor {
             let process = VoterProcess::start(&self.program, plan, self.logging)?;
             self.voters.push(process);
             self.rows.push(added);
-            self.say(&format!("node {id} was added and starts"))?;
+            self.print_line(&format!("node {id} was added and starts"))?;
             self.publish_addresses();
         }
         let removed = layout::removed_ids(&self.dir)?;
@@ -197,41 +208,42 @@ impl Supervisor {
 
     fn on_status(&mut self, status: Option<QuorumStatus>) -> Result<(), DevError> {
         self.status = status;
-        if self.told.is_some() {
+        if self.announced.is_some() {
             self.follow_changes()?;
         }
         let status = self.status.as_ref().filter(|one| status::commits(one));
         let leader = status.map(|status| (status.leader_id, status.leader_epoch));
-        if let Some((leader_id, epoch)) = leader.filter(|_| self.told != leader) {
-            if self.json && self.told.is_none() {
-                self.tell_ready(leader_id)?;
+        if let Some((leader_id, epoch)) = leader.filter(|_| self.announced != leader) {
+            if self.json && self.announced.is_none() {
+                self.print_ready(leader_id)?;
             } else if !self.screen.is_terminal() {
-                self.say(&format!("voter {leader_id} leads epoch {epoch}"))?;
-                if self.told.is_none() {
-                    self.say_how_to_use()?;
+                self.print_line(&format!("voter {leader_id} leads epoch {epoch}"))?;
+                if self.announced.is_none() {
+                    self.print_usage_hints()?;
                 }
             }
-            self.told = leader;
+            self.announced = leader;
         }
         self.show()
     }
 
-    /// For a log or a pipe. On a terminal the table ends with it.
-    fn say_how_to_use(&mut self) -> Result<(), DevError> {
+    /// Prints how to connect and how to stop, for non-terminal output. On a terminal, the table
+    /// includes these hints.
+    fn print_usage_hints(&mut self) -> Result<(), DevError> {
         let addresses = table::addresses(&self.rows, usize::MAX);
-        self.say(&format!("clients connect to {addresses}"))?;
+        self.print_line(&format!("clients connect to {addresses}"))?;
         let pid = std::process::id();
-        self.say(&format!(
+        self.print_line(&format!(
             "to stop all voters: Ctrl-C, or kill {pid}; their data stays"
         ))
     }
 
-    /// The settings of clients, if the listeners are secured.
+    /// Returns the path of the client settings file, if the quorum is secured.
     fn client_file(&self) -> Option<PathBuf> {
         Some(secure::client_file(&self.dir)).filter(|path| path.exists())
     }
 
-    fn tell_ready(&mut self, leader_id: NodeId) -> Result<(), DevError> {
+    fn print_ready(&mut self, leader_id: NodeId) -> Result<(), DevError> {
         let voter = |(voter, row): (&VoterProcess, &VoterRow)| ReadyVoter {
             id: row.id,
             address: row.address.clone(),
@@ -253,7 +265,7 @@ impl Supervisor {
             .map_err(DevError::Output)
     }
 
-    /// Notes which voters ended.
+    /// Handles SIGCHLD by reaping and reporting exited voters. Fails if no voter is left.
     fn on_child(&mut self) -> Result<(), DevError> {
         for at in 0..self.voters.len() {
             if let Some(status) = self.voters[at].poll_end() {
@@ -268,7 +280,7 @@ impl Supervisor {
         Err(DevError::AllGone { dir })
     }
 
-    /// Takes the removed voters that have stopped out of the table.
+    /// Drops removed voters from the table once their processes have exited.
     fn forget_removed(&mut self) -> Result<(), DevError> {
         let mut stopped = Vec::new();
         let leaving = &self.leaving;
@@ -284,7 +296,7 @@ impl Supervisor {
             self.leaving.retain(|leaving| *leaving != id);
             self.publish_addresses();
             let dir = dir.display();
-            self.say(&format!(
+            self.print_line(&format!(
                 "voter {id} was removed and has stopped; its data stays in\n{dir}"
             ))?;
         }
@@ -298,9 +310,9 @@ impl Supervisor {
             return Ok(());
         }
         let how = describe_end(status);
-        let words = voter.last_words().filter(|_| status.code() == Some(1));
-        // Killed by somebody is no failure to start.
-        if self.told.is_none() && status.code().is_some() {
+        let words = voter.last_error().filter(|_| status.code() == Some(1));
+        // A voter that was killed by a signal does not count as a startup failure.
+        if self.announced.is_none() && status.code().is_some() {
             let log = voter.plan.log_path();
             let mut reason = words.unwrap_or(how);
             if reason.contains("cannot listen on") {
@@ -309,7 +321,7 @@ impl Supervisor {
             return Err(DevError::DidNotStart { id, reason, log });
         }
         let reason = words.map_or_else(|| how.clone(), |words| format!("{how}: {words}"));
-        let told = format!(
+        let message = format!(
             "voter {id} has stopped ({reason}). To start it again:\nquorate dev --dir {} --only \
              {id}",
             self.dir.display()
@@ -319,40 +331,40 @@ impl Supervisor {
         if self.status.as_ref().is_some_and(|s| s.leader_id == id) {
             self.status = None;
         }
-        self.warn(&told)
+        self.warn(&message)
     }
 
-    /// Asks all voters to stop, waits, and kills what is left. That nobody can be told of it is no
-    /// reason to leave them running.
+    /// Sends SIGTERM to all voters and kills those that do not exit in time. Output errors are
+    /// ignored, so that they cannot leave voters running.
     fn stop(&mut self) {
-        // Several may have ended at once, with one signal for all.
+        // One SIGCHLD may stand for several exits.
         self.reap();
         let waiting = self.running();
         if waiting.is_empty() {
             return;
         }
-        // It tells how to use what ends now.
+        // The table's usage hints no longer apply.
         let _ = self.screen.end_table();
-        let _ = self.say(&format!("stopping voters {}", waiting.join(", ")));
+        let _ = self.print_line(&format!("stopping voters {}", waiting.join(", ")));
         self.signal_all(Signal::TERM);
         let deadline = now() + STOP_WAIT;
         while !self.running().is_empty() {
-            let patience = deadline.saturating_duration_since(now());
-            match self.events.recv_timeout(patience) {
+            let remaining = deadline.saturating_duration_since(now());
+            match self.events.recv_timeout(remaining) {
                 Ok(Event::Signal(SIGCHLD)) => self.reap(),
-                Ok(Event::Status(_)) if !patience.is_zero() => {}
-                // A second Ctrl-C, or out of patience.
+                Ok(Event::Status(_)) if !remaining.is_zero() => {}
+                // A second stop signal arrived, or the timeout expired.
                 _ => return self.kill(),
             }
         }
-        let _ = self.say("all voters stopped; their data stays");
+        let _ = self.print_line("all voters stopped; their data stays");
     }
 
     fn kill(&mut self) {
         let killed = self.running();
         self.signal_all(Signal::KILL);
         while !self.running().is_empty() {
-            // SIGKILL cannot be ignored: an event comes for each.
+            // SIGKILL cannot be ignored, so a SIGCHLD is certain to follow.
             match self.events.recv() {
                 Ok(_) => self.reap(),
                 Err(_) => break,
@@ -379,21 +391,21 @@ impl Supervisor {
         }
     }
 
-    /// A line for people. A script is not told.
-    fn say(&mut self, line: &str) -> Result<(), DevError> {
+    /// Prints a human-readable message, except in JSON mode.
+    fn print_line(&mut self, line: &str) -> Result<(), DevError> {
         if self.json {
             return Ok(());
         }
-        self.screen.say(line).map_err(DevError::Output)
+        self.screen.print_line(line).map_err(DevError::Output)
     }
 
-    /// A line that matters to scripts as well: those find it on standard error.
+    /// Prints a warning. In JSON mode it goes to standard error.
     fn warn(&mut self, line: &str) -> Result<(), DevError> {
         if self.json {
-            // Nobody reads it: no reason to stop the voters.
+            // A closed standard error is no reason to stop the voters.
             let _ = writeln!(io::stderr(), "{line}");
         }
-        self.say(line)
+        self.print_line(line)
     }
 
     fn show(&mut self) -> Result<(), DevError> {
@@ -416,7 +428,8 @@ fn row(voter: &VoterPlan) -> VoterRow {
     }
 }
 
-/// Signals become events. From here on Ctrl-C does not end this process by itself.
+/// Spawns a thread that forwards signals to `events`. Ctrl-C then no longer terminates the process
+/// directly.
 fn forward_signals(events: Sender<Event>) -> io::Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGCHLD])?;
     if !is_ignored(SIGHUP) {
@@ -433,7 +446,7 @@ fn forward_signals(events: Sender<Event>) -> io::Result<()> {
     thread.spawn(forward).map(drop)
 }
 
-/// Whether whoever started this process wants it to go on despite a signal, as nohup does.
+/// Returns whether this process is set to ignore `signal`, as SIGHUP is under `nohup`.
 fn is_ignored(signal: i32) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mut lines = status.lines();
@@ -442,12 +455,12 @@ fn is_ignored(signal: i32) -> bool {
     ignored.is_some_and(|mask| mask >> (signal - 1) & 1 == 1)
 }
 
-#[allow(clippy::disallowed_methods)] // this loop is where time comes in
+#[allow(clippy::disallowed_methods)] // the supervisor may read the real clock
 fn now() -> Instant {
     Instant::now()
 }
 
-#[allow(clippy::disallowed_methods)] // as above
+#[allow(clippy::disallowed_methods)] // the supervisor may read the real clock
 fn unix_ms() -> i64 {
     let elapsed = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,4 +1,4 @@
-//! One voter as a child process: started, watched, ended.
+//! Starts, signals and reaps the child process of one voter.
 
 use super::layout::VoterPlan;
 use super::{DevError, VoterLogging};
@@ -11,16 +11,16 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-/// At most this much of a log's end is searched for the reason of an exit.
+/// The number of bytes at the end of `log.txt` that are searched for an error message.
 const LOG_SEARCHED_MAX: u64 = 64 << 10;
 
-/// From so many CPUs on voters are left to the scheduler.
+/// The minimum number of CPUs at which voters are no longer pinned.
 const CPUS_ENOUGH: usize = 4;
 
-/// Keeps a voter (this process if `None`) to one CPU where the voters of a machine share few.
+/// Pins a voter's process (the caller if `None`) to one CPU, if fewer than four CPUs are available.
 ///
-/// A commit wakes each of them several times. Moved about between two CPUs, a voter finds the other
-/// one asleep again and again: commits of one client took 553 us at the median instead of 489.
+/// A commit wakes each voter several times, and a voter that migrates between two CPUs often has to
+/// wake a sleeping one. Pinning reduced the median latency of one client from 553 us to 489 us.
 pub fn keep_to_one_cpu(process: Option<Pid>, id: NodeId) {
     let Ok(allowed) = sched_getaffinity(None) else {
         return;
@@ -32,23 +32,23 @@ pub fn keep_to_one_cpu(process: Option<Pid>, id: NodeId) {
     if (1..CPUS_ENOUGH).contains(&cpus.len()) {
         let mut one = CpuSet::new();
         one.set(cpus[rank % cpus.len()]);
-        // Only a matter of speed.
+        // Pinning is only an optimization, so errors are ignored.
         let _ = sched_setaffinity(process, &one);
     }
 }
 
-/// A voter's process, running or ended.
+/// A voter's child process, which may have exited.
 pub(super) struct VoterProcess {
     pub plan: VoterPlan,
     child: Child,
     ended: Option<ExitStatus>,
-    /// Where this run's part of the log begins.
+    /// The position in `log.txt` at which this process's output starts.
     log_start: u64,
 }
 
 impl VoterProcess {
-    /// Starts the voter as a process of `program`, in a process group of its own so that Ctrl-C in
-    /// the terminal reaches the supervisor only.
+    /// Spawns `program` as a voter. It gets its own process group, so that Ctrl-C reaches only the
+    /// supervisor.
     pub(super) fn start(
         program: &Path,
         plan: VoterPlan,
@@ -81,7 +81,7 @@ impl VoterProcess {
             command.arg("--log-format").arg(format);
         }
         let child = command.spawn().map_err(DevError::io("run", program))?;
-        // Before it makes threads, which take it over.
+        // Pin the child right away, so that the threads it spawns inherit the affinity.
         keep_to_one_cpu(Some(Pid::from_child(&child)), plan.id);
         Ok(Self {
             plan,
@@ -91,44 +91,43 @@ impl VoterProcess {
         })
     }
 
-    /// The process's id.
     pub(super) fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Whether it has not been seen to end.
+    /// Returns true until `poll_end` has observed the process's exit.
     pub(super) fn is_running(&self) -> bool {
         self.ended.is_none()
     }
 
-    /// How it ended, once, when it has.
+    /// Reaps the process if it has exited, without blocking. Returns the exit status only once.
     pub(super) fn poll_end(&mut self) -> Option<ExitStatus> {
         if self.ended.is_some() {
             return None;
         }
-        // An error would mean that somebody else waited for our child; there is nobody.
+        // This could fail only if something else had reaped the child, which nothing does.
         self.ended = self.child.try_wait().ok().flatten();
         self.ended
     }
 
-    /// Sends a signal if it still runs. It is not waited for in between, so the id is still its
-    /// own.
+    /// Sends `signal` unless the process has been reaped. Until then, its process ID cannot be
+    /// reused.
     pub(super) fn signal(&self, signal: Signal) {
         if self.is_running()
             && let Some(pid) = i32::try_from(self.pid()).ok().and_then(Pid::from_raw)
         {
-            // It may be ending just now: nothing left to do then.
+            // The process may be exiting already.
             let _ = kill_process(pid, signal);
         }
     }
 
-    /// The last line of this run that the program wrote as the reason of its failure.
-    pub(super) fn last_words(&self) -> Option<String> {
-        last_words(&self.plan.log_path(), self.log_start).ok()?
+    /// Returns the last fatal error message that this process wrote to `log.txt`, if any.
+    pub(super) fn last_error(&self) -> Option<String> {
+        last_error(&self.plan.log_path(), self.log_start).ok()?
     }
 }
 
-/// How a process ended, in words.
+/// Returns a human-readable description of an exit status.
 pub(super) fn describe_end(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(0), _) => "exit code 0".into(),
@@ -142,7 +141,7 @@ pub(super) fn describe_end(status: ExitStatus) -> String {
     }
 }
 
-fn last_words(path: &Path, from: u64) -> io::Result<Option<String>> {
+fn last_error(path: &Path, from: u64) -> io::Result<Option<String>> {
     let mut file = File::open(path)?;
     let length = fs::metadata(path)?.len();
     file.seek(SeekFrom::Start(
@@ -166,10 +165,10 @@ mod tests {
         let old = "quorate: an older reason\n";
         fs::write(&path, old).unwrap();
         let from = old.len() as u64;
-        assert_eq!(last_words(&path, from).unwrap(), None);
+        assert_eq!(last_error(&path, from).unwrap(), None);
         let text = format!("{old}INFO quorate: not a reason\nquorate: first\nquorate: second\nx\n");
         fs::write(&path, text).unwrap();
-        assert_eq!(last_words(&path, from).unwrap().as_deref(), Some("second"));
+        assert_eq!(last_error(&path, from).unwrap().as_deref(), Some("second"));
     }
 
     #[test]

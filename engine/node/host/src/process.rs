@@ -1,4 +1,4 @@
-//! A process that is nothing but one node.
+//! Runs a node that has the whole process to itself.
 
 use crate::signals::NodeSignals;
 use crate::systemd;
@@ -11,18 +11,19 @@ use quorate_terminal::logging;
 use std::io;
 use std::sync::Arc;
 
-/// Runs a node until SIGTERM or SIGINT has stopped it gracefully.
+/// Runs a node until SIGTERM or SIGINT stops it gracefully.
 ///
 /// # Errors
-/// If it can't start, or had to stop because the disk failed.
+/// Fails if the node cannot start, or stops because of a fatal error such as a disk failure.
 #[doc(hidden)]
 pub fn run_node(config: ServerConfig, purpose: Purpose) -> Result<(), ServerError> {
-    stop_all_on_panic();
+    abort_on_panic();
     server::run(config, purpose, WholeProcess { signals: None })
 }
 
-/// A node with a bug must not go on with the threads that are left. The quorum can stand a crash.
-fn stop_all_on_panic() {
+/// Installs a panic hook that aborts the process. A node must not keep running with a thread
+/// missing, and the quorum tolerates a crash.
+fn abort_on_panic() {
     std::panic::set_hook(Box::new(|info| {
         logging::tell_panic(info);
         std::process::abort();

@@ -1,13 +1,15 @@
-//! What signals ask of a process, and how a node's loops hear of it.
+//! Signal handling for a node. A dedicated thread receives stop and reload signals, and passes them
+//! to the node through atomic flags.
 //!
-//! - SIGTERM, SIGINT: the node stops gracefully. On the second one it skips the hand-over and
-//!   still seals its log. On the third it ends at once.
-//! - SIGHUP: the node loads its certificates, users and rules, if it has any, and continues. It
-//!   reads its configuration only when it starts, and the terminal that started it may close.
-//! - SIGXFSZ: the write that exceeds the file size limit fails, and that is all.
+//! - SIGTERM, SIGINT: the node shuts down gracefully. A second signal skips the leadership transfer
+//!   but still seals the log. A third exits immediately.
+//! - SIGHUP: the node reloads its certificates, users and ACL rules, if it has any. It keeps
+//!   running, so the terminal that started it may close. The configuration is read only at startup.
+//! - SIGXFSZ: the write that exceeds the file size limit fails, without killing the process.
 //!
-//! Until its log is open a node has nothing to seal: SIGTERM and SIGINT end it at once. The kernel
-//! drops signals for process 1 of a container unless it has a handler, so handlers do that.
+//! Until the log is open there is nothing to seal, so SIGTERM and SIGINT exit immediately. This
+//! needs explicit handlers, because the kernel drops unhandled signals sent to PID 1 of a
+//! container.
 
 use quorate_engine::Controls;
 #[doc(hidden)]
@@ -20,23 +22,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::{io, thread};
 
-/// Makes a write beyond the file size limit (RLIMIT_FSIZE) fail with an error. By default the
-/// kernel ends the process without a word.
+/// Makes writes beyond the file size limit (`RLIMIT_FSIZE`) return an error, instead of killing the
+/// process with SIGXFSZ.
 ///
 /// # Errors
-/// The kernel refuses the handler.
+/// Fails if the signal handler cannot be registered.
 pub fn survive_file_size_limit() -> io::Result<()> {
-    // A handler is enough: the failed call tells the rest.
+    // The flag is never read, because the failed write reports the error.
     flag::register(SIGXFSZ, Arc::new(AtomicBool::new(false))).map(drop)
 }
 
-/// True until a node handles the signals to stop.
+/// Whether SIGTERM and SIGINT have not yet been taken over by [`NodeSignals`].
 static IS_UNHANDLED: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
 
-/// Lets SIGTERM and SIGINT end process 1 as they end other processes, until [`NodeSignals`] starts.
+/// Makes SIGTERM and SIGINT terminate this process even if it is PID 1, until [`NodeSignals`] takes
+/// over.
 ///
 /// # Errors
-/// The kernel refuses the handlers.
+/// Fails if the signal handlers cannot be registered.
 pub fn end_also_as_process_1() -> io::Result<()> {
     if std::process::id() == 1 {
         for signal in [SIGTERM, SIGINT] {
@@ -47,33 +50,34 @@ pub fn end_also_as_process_1() -> io::Result<()> {
     Ok(())
 }
 
-/// Ends a node that still opens its log. Recovery may be interrupted at any point.
-fn end_start(signal: i32) -> ! {
+/// Terminates a node that is still opening its log. Recovery is safe to interrupt at any point.
+fn exit_during_startup(signal: i32) -> ! {
     tracing::info!("a signal stops the node before its log is open. The next start opens it again");
     logging::flush(logging::EXIT_PATIENCE);
     if std::process::id() != 1 {
-        // systemd takes an end by the signal for a clean stop, and the exit code for a failure.
+        // systemd treats death by the signal as a clean stop, but a nonzero exit code as a failure.
         let _ = low_level::emulate_default_handler(signal);
     }
     low_level::exit(exit_code(signal))
 }
 
-/// Passes another signal to stop on. Whether the loops can still be asked for something.
-fn ask_to_stop(stop: &StopRequest, signal: i32) -> bool {
+/// Escalates the shutdown by one step. Returns false on the third signal, when the caller must exit
+/// immediately.
+fn escalate_stop(stop: &StopRequest, signal: i32) -> bool {
     if !stop.graceful.swap(true, Ordering::AcqRel) {
         return true;
     }
     stop.hurried_by.swap(signal, Ordering::AcqRel) == 0
 }
 
-/// The signals of a running node.
+/// A handle to the signal handling thread of a running node.
 pub struct NodeSignals {
     is_open: Arc<AtomicBool>,
     pub(crate) stop: StopRequest,
 }
 
 impl NodeSignals {
-    /// Passes signals to `controls` from now on.
+    /// Spawns the thread that turns signals into stop and reload requests on `controls`.
     pub(crate) fn handle(controls: Controls) -> io::Result<Self> {
         let mut signals = Signals::new([SIGHUP, SIGTERM, SIGINT])?;
         IS_UNHANDLED.store(false, Ordering::SeqCst);
@@ -99,9 +103,9 @@ impl NodeSignals {
                     continue;
                 }
                 if !has_log.load(Ordering::Acquire) {
-                    end_start(signal);
+                    exit_during_startup(signal);
                 }
-                if !ask_to_stop(&controls.stop, signal) {
+                if !escalate_stop(&controls.stop, signal) {
                     tracing::warn!(
                         "a third signal to stop: the process ends at once, and the next start \
                          checks the log from its last recovery point"
@@ -119,13 +123,14 @@ impl NodeSignals {
         Ok(Self { is_open, stop })
     }
 
-    /// SIGTERM and SIGINT ask for a graceful stop from now on: the log is open.
+    /// Switches SIGTERM and SIGINT from an immediate exit to a graceful shutdown. Called once the
+    /// log is open.
     pub(crate) fn stop_gracefully(&self) {
         self.is_open.store(true, Ordering::Release);
     }
 }
 
-/// What a shell shows for a process that `signal` ended.
+/// Returns the exit code that a shell reports for a process killed by `signal`.
 #[must_use]
 pub fn exit_code(signal: i32) -> i32 {
     128 + signal
@@ -138,11 +143,11 @@ mod tests {
     #[test]
     fn the_second_signal_hurries_the_stop_and_the_third_ends_it() {
         let stop = StopRequest::default();
-        assert!(ask_to_stop(&stop, SIGTERM));
+        assert!(escalate_stop(&stop, SIGTERM));
         assert!(stop.graceful.load(Ordering::Acquire));
         assert_eq!(stop.second_signal(), None);
-        assert!(ask_to_stop(&stop, SIGINT));
+        assert!(escalate_stop(&stop, SIGINT));
         assert_eq!(stop.second_signal(), Some(SIGINT));
-        assert!(!ask_to_stop(&stop, SIGTERM));
+        assert!(!escalate_stop(&stop, SIGTERM));
     }
 }

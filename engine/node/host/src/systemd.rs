@@ -1,8 +1,10 @@
-//! Reports to systemd that the node has started (`Type=notify`), and feeds its watchdog.
+//! Sends readiness (`Type=notify`) and watchdog notifications to systemd.
 //!
-//! Each message needs a new turn of the raft loop, so a loop that hangs starves the watchdog. A
-//! thread sends the messages, because a send can block. The node counts as started without a
-//! leader: otherwise `systemctl start` of the first voter would wait for the second one.
+//! Each notification waits for a new iteration of the raft loop, so a hung loop triggers the
+//! watchdog. A separate thread sends them, because sending can block.
+//!
+//! The node reports readiness without waiting for a leader. Otherwise `systemctl start` on the
+//! first voter would block until a second voter started.
 
 use quorate_observe::metrics::RaftMetrics;
 use quorate_ring::Waker;
@@ -11,20 +13,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io, thread};
 
-/// The time between two looks at a loop that has not turned yet.
+/// The interval between checks for a new iteration of the raft loop.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Starts the thread, if a service manager waits for messages. `waker` wakes the raft loop.
+/// Spawns the systemd notification thread if `NOTIFY_SOCKET` is set. `waker` must wake the raft
+/// loop.
 ///
 /// # Errors
-/// The thread cannot be started.
-#[allow(clippy::disallowed_methods)] // this thread has nothing else to wait for
+/// Fails if the thread cannot be spawned.
+#[allow(clippy::disallowed_methods)] // a dedicated thread may sleep
 pub fn report(raft: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
     if env::var_os("NOTIFY_SOCKET").is_none() {
         return Ok(());
     }
     let mut has_warned = false;
-    let mut send_after_turn = move |state| {
+    let mut send_after_iteration = move |state| {
         let turns = raft.turns.get();
         while raft.turns.get() == turns {
             waker.wake();
@@ -42,12 +45,12 @@ pub fn report(raft: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
         }
     };
     let run = move || {
-        send_after_turn(NotifyState::Ready);
+        send_after_iteration(NotifyState::Ready);
         let Some(limit) = sd_notify::watchdog_enabled() else {
             return;
         };
         loop {
-            send_after_turn(NotifyState::Watchdog);
+            send_after_iteration(NotifyState::Watchdog);
             thread::sleep(limit / 4);
         }
     };

@@ -1,4 +1,4 @@
-//! How the commands that speak to a quorum reach it.
+//! The client setup shared by all commands that connect to a quorum.
 
 use super::CliError;
 use super::args::Access;
@@ -12,22 +12,23 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// A person waits: an election takes about a second, a restart of a node some seconds.
+/// The time after which a command stops retrying. It covers an election or a node restart, yet
+/// suits interactive use.
 const DEADLINE: Duration = Duration::from_secs(15);
 
-/// A person who sees nothing for longer wonders.
-const TELL_AFTER: Duration = Duration::from_secs(1);
+/// The time without a leader after which the command prints a waiting message.
+const NOTICE_DELAY: Duration = Duration::from_secs(1);
 
-/// How often a command looks whether it has to say what it waits for.
+/// The interval between checks of whether to print the waiting message.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs a command that speaks to a quorum. Without a leader it says after a second what it waits
-/// for, and at the end the result of each address.
+/// Runs the async body of a client command. Prints a message if finding the leader takes over a
+/// second, and includes each server's last response in a timeout error.
 pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> Result<T, CliError> {
     let search = Search::default();
     let watched = search.clone();
     let watch = thread::Builder::new().name("search-watch".into());
-    watch.spawn(move || tell_of_search(&watched))?;
+    watch.spawn(move || report_slow_searches(&watched))?;
     let done = client::run(work(search.clone()))?;
     done.map_err(|error| match error {
         CliError::Client(ClientError::GaveUp { after, last }) => {
@@ -44,14 +45,14 @@ pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> R
     })
 }
 
-/// One line for each search that takes long. Ends with the process.
-#[allow(clippy::disallowed_methods)] // a thread for nothing else
-fn tell_of_search(search: &Search) {
-    let mut is_told = false;
+/// Prints one waiting message for each slow leader search. Runs until the process exits.
+#[allow(clippy::disallowed_methods)] // a dedicated thread may sleep
+fn report_slow_searches(search: &Search) {
+    let mut is_reported = false;
     loop {
         thread::sleep(POLL_INTERVAL);
-        let is_long = search.lasts().is_some_and(|lasts| lasts >= TELL_AFTER);
-        if is_long && !is_told {
+        let is_long = search.lasts().is_some_and(|lasts| lasts >= NOTICE_DELAY);
+        if is_long && !is_reported {
             let responses = search.answers();
             let so_far = match responses.is_empty() {
                 true => "no address has responded yet".to_owned(),
@@ -59,14 +60,15 @@ fn tell_of_search(search: &Search) {
             };
             logging::say(&format!("waiting for a leader of the quorum: {so_far}\n"));
         }
-        is_told = is_long;
+        is_reported = is_long;
     }
 }
 
-/// How this process gets in. A command speaks to one quorum.
+/// The client security settings. They are global because a command connects to only one quorum.
 static SECURITY: OnceLock<ClientSecurity> = OnceLock::new();
 
-/// Has all connections of this process use the settings of `--command-config`.
+/// Loads `--command-config`, if given, as the security settings for all connections of this
+/// process.
 pub(super) fn use_access(access: &Access) -> Result<(), CliError> {
     if let Some(path) = &access.command_config {
         let _ = SECURITY.set(ClientSecurity::from_file(path)?);
@@ -74,12 +76,12 @@ pub(super) fn use_access(access: &Access) -> Result<(), CliError> {
     Ok(())
 }
 
-/// What [`use_access`] was told.
+/// Returns the security settings loaded by [`use_access`], defaulting to plaintext.
 pub(super) fn security() -> ClientSecurity {
     SECURITY.get().cloned().unwrap_or_default()
 }
 
-/// What a command tells the client library.
+/// Returns the client options that commands use for `topic`.
 pub(super) fn options(topic: &str) -> ClientOptions {
     ClientOptions {
         client_id: "quorate".to_owned(),
@@ -89,7 +91,7 @@ pub(super) fn options(topic: &str) -> ClientOptions {
     }
 }
 
-/// A client connected to the leader that `bootstrap` leads to.
+/// Discovers the leader through the `bootstrap` servers and connects to it.
 pub(super) async fn connect(
     bootstrap: &[Endpoint],
     kind: ListenerKind,
@@ -108,8 +110,8 @@ pub(super) async fn connect(
         .await
 }
 
-/// The time in ms since 1970.
-#[allow(clippy::disallowed_methods)] // the command line is where time comes in
+/// Returns the current time in milliseconds since the Unix epoch.
+#[allow(clippy::disallowed_methods)] // commands may read the real clock
 pub(super) fn unix_ms() -> i64 {
     let elapsed = SystemTime::now()
         .duration_since(UNIX_EPOCH)

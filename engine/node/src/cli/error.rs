@@ -1,4 +1,4 @@
-//! What can go wrong in a command. Each message is one line that says what to do or where to look.
+//! The errors of the commands. Each message is one line that says what to do or where to look.
 
 use quorate_client::{ClientError, KeyError};
 use quorate_config::ConfigError;
@@ -17,231 +17,231 @@ use std::io;
 use std::path::PathBuf;
 use thiserror::Error;
 
-/// Why a command failed.
+/// An error that makes a command fail.
 #[derive(Debug, Error)]
 pub enum CliError {
-    /// The configuration file.
+    /// The configuration is unreadable or invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The data directory's identity.
+    /// The data directory could not be formatted, or its identity is invalid.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// The flush methods can't be tried out, or the result not stored.
+    /// Measuring the flush methods or storing the result failed.
     #[error(transparent)]
     FlushProbe(#[from] ProbeError),
-    /// The data directory's file system.
+    /// The data directory's file system is unsuitable for a log.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The node.
+    /// The node failed to start or stopped with an error.
     #[error(transparent)]
     Server(#[from] ServerError),
-    /// The quorum of `dev`.
+    /// A `quorate dev` or `quorate certs` operation failed.
     #[error(transparent)]
     Dev(#[from] DevError),
-    /// A certificate, a login, a user or a rule.
+    /// An operation on certificates, credentials, users or ACL rules failed.
     #[error(transparent)]
     Security(#[from] SecurityError),
-    /// The files of some nodes are as they were.
+    /// A change to the users or ACL files may not have reached every node.
     #[error("not all nodes have the change: {nodes}. Repeat the command when the cause is gone")]
     NotOnAllNodes {
-        /// Which, and why.
+        /// The nodes that were missed, each with the reason.
         nodes: String,
     },
-    /// No password.
+    /// Standard input contained no password.
     #[error("standard input has no password. Write it there, in one line")]
     NoPassword,
-    /// The quorum, as a client meets it.
+    /// A request to the quorum failed.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// No leader did what was asked, for as long as it was tried.
+    /// The command gave up waiting for the quorum to complete the request.
     #[error("gave up after {seconds} s: {answers}")]
     NoAnswer {
-        /// How long.
+        /// The time spent trying, in seconds.
         seconds: f64,
-        /// The last response of each address.
+        /// The last response from each server, or another explanation of the failure.
         answers: String,
     },
-    /// The leader's response has no quorum in it.
+    /// The leader's DescribeQuorum response does not contain the log's partition.
     #[error("the leader's response does not describe this quorum. Check --topic")]
     NoQuorum,
-    /// A hand-over to a node that cannot lead.
+    /// The target of a leadership transfer is not a voter.
     #[error("node {id} is not a voter of this quorum. `quorate quorum describe` lists the voters")]
     NotAVoter {
-        /// Its id.
+        /// The ID of the requested successor.
         id: NodeId,
     },
-    /// A hand-over to a voter that has not got everything.
+    /// The target of a leadership transfer did not catch up in time or is unfit to lead.
     #[error(
         "voter {id} does not respond or does not catch up in time, is locked, or has a damaged \
          log or a full disk. So the leader stays. Check /readyz there and on the leader, \
          then try again"
     )]
     NotCaughtUp {
-        /// Its id.
+        /// The ID of the requested successor.
         id: NodeId,
     },
-    /// The leader handed over, and another voter was elected.
+    /// The leader resigned, but a voter other than the requested successor was elected.
     #[error("the leader resigned in favour of voter {wanted}, but voter {leader} was elected")]
     OtherLeader {
-        /// Who was to lead.
+        /// The ID of the requested successor.
         wanted: NodeId,
-        /// Who leads.
+        /// The ID of the elected leader.
         leader: NodeId,
     },
-    /// A line of the input that no batch can hold.
+    /// An input line exceeds the maximum batch size.
     #[error("line {number} is too long: a batch can have at most {BATCH_BYTES_MAX} bytes")]
     LineTooLong {
-        /// Which, from 1.
+        /// The line number, starting at 1.
         number: usize,
     },
-    /// All lines together for one batch.
+    /// The input of `append --atomic` does not fit in one batch.
     #[error(
         "the lines do not fit into one batch of {BATCH_BYTES_MAX} bytes, so nothing was appended. \
          Split the input, or omit --atomic"
     )]
     BatchTooLarge,
-    /// A start behind the end.
+    /// The requested start offset is beyond the end of the committed log.
     #[error("offset {from} is after the end of the committed log ({end}). Use a smaller --from")]
     BeyondEnd {
-        /// Asked for.
+        /// The requested start offset.
         from: Offset,
-        /// Exclusive.
+        /// The exclusive end offset of the committed log.
         end: Offset,
     },
-    /// A log without its beginning.
+    /// A checkpoint cannot be written because the log no longer starts at offset 0.
     #[error(
         "the log begins at offset {start}, so a checkpoint cannot contain the records before it"
     )]
     Trimmed {
-        /// Its first offset.
+        /// The first offset of the log.
         start: Offset,
     },
-    /// A log without records.
+    /// The log has no committed records to export.
     #[error("the log has no committed records yet")]
     NothingCommitted,
-    /// The checkpoint's file can't be made.
+    /// The checkpoint file could not be created.
     #[error("cannot write a checkpoint in {}: {source}", dir.display())]
     Checkpoint {
-        /// Where.
+        /// The destination directory.
         dir: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// A backup cannot be written or read.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// Keys that were deleted meanwhile may be in the backup.
+    /// The copy outlasted the tombstone retention, so it might contain deleted keys.
     #[error(
         "the copy took longer than delete.retention.ms ({ms} ms), so it may contain deleted keys. \
          It was removed. Raise the setting with `quorate quorum policy`, then save again"
     )]
     SavedTooSlowly {
-        /// How long deletions are kept.
+        /// The value of `delete.retention.ms`.
         ms: u64,
     },
-    /// A batch that cannot be printed.
+    /// A fetched batch could not be decoded.
     #[error("the batch at offset {offset} cannot be read: {source}")]
     Batch {
-        /// About where.
+        /// The approximate offset of the batch.
         offset: Offset,
-        /// Why.
+        /// The decoding error.
         source: BatchError,
     },
-    /// A directory that is not a log's.
+    /// The directory contains no log segments.
     #[error(
         "{} contains no segments (*.log). A node's log is in the folder <topic>-0 of its data \
          directory",
         dir.display()
     )]
     NoLog {
-        /// The directory.
+        /// The directory that was expected to hold a log.
         dir: PathBuf,
     },
-    /// A log file that cannot be listed to its end.
+    /// `quorate log dump` could not read a file to its end.
     #[error(transparent)]
     Dump(#[from] DumpError),
-    /// A log with a fault.
+    /// `quorate log verify` found a problem in the log.
     #[error(transparent)]
     Verify(#[from] Box<VerifyFault>),
-    /// No directory can be made the only voter.
+    /// `quorate recover` refused to proceed.
     #[error(transparent)]
     Recover(#[from] RecoverError),
-    /// A log that cannot be opened.
+    /// A log could not be opened or recovered.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
-    /// A directory that another process uses.
+    /// A directory could not be locked, typically because another process is using it.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The supervisor ended before this voter began.
+    /// The `quorate dev` supervisor exited before this voter started.
     #[error("process {parent}, which started this one, has ended")]
     ParentGone {
-        /// Its id.
+        /// The supervisor's process ID.
         parent: i32,
     },
-    /// A new voter of `dev` that nobody starts.
+    /// `quorate dev --add-voter` created a node, but no supervisor started it.
     #[error(
         "voter {id} was created but does not run: no `quorate dev` started it. Run: quorate dev \
          --dir {0} --only {id}, and add it with `quorate quorum add-voter --id {id}`",
         dir.display()
     )]
     DevNodeMissing {
-        /// Its id.
+        /// The ID of the new node.
         id: NodeId,
-        /// `--dir`.
+        /// The quorum's directory.
         dir: PathBuf,
     },
-    /// Input or output of the command itself.
+    /// The command's own input or output failed.
     #[error("input or output failed: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Why no directory was made the only voter. Nothing was changed.
+/// The reason why `quorate recover` refused to proceed. No data was changed.
 #[derive(Debug, Error)]
 pub enum RecoverError {
-    /// No data directory.
+    /// A given path is not a node's data directory.
     #[error("{} has no {FILE_NAME}. Name the data directory of a node (log.dirs)", dir.display())]
     NoNode {
-        /// The directory.
+        /// The path given with `--dir`.
         dir: PathBuf,
     },
-    /// Directories of different clusters.
+    /// The given directories belong to different clusters.
     #[error(
         "{} belongs to cluster {found}, but {} to cluster {first_id}",
         dir.display(),
         first.display()
     )]
     OtherCluster {
-        /// The directory.
+        /// The directory whose cluster ID differs.
         dir: PathBuf,
-        /// Its cluster.
+        /// The cluster ID of the mismatching directory.
         found: String,
-        /// The first directory.
+        /// The first given directory that has a cluster ID.
         first: PathBuf,
-        /// Its cluster.
+        /// The cluster ID of the first directory.
         first_id: String,
     },
-    /// Another voter runs.
+    /// Another voter is still accepting connections.
     #[error(
         "voter {id} accepts connections at {endpoint}. This command is for a quorum that has lost \
          its majority for good. Stop that voter first, and give its data directory with --dir \
          as well"
     )]
     VoterRuns {
-        /// Its id.
+        /// The ID of the running voter.
         id: NodeId,
-        /// Where.
+        /// The address at which the voter accepted a connection.
         endpoint: Endpoint,
     },
-    /// Fixed voters, and nothing says where they are.
+    /// The voter set is static, and no configuration file was given to supply its addresses.
     #[error(
         "the log of node {id} does not name the voters, so this command cannot check that they are \
          stopped. Give the node's configuration file with --config"
     )]
     NoAddresses {
-        /// The node.
+        /// The ID of the node being recovered.
         id: NodeId,
     },
-    /// The configuration of another node.
+    /// The configuration file belongs to a different node than the one being recovered.
     #[error(
         "{} is the configuration of node {found}, but {} belongs to node {id}",
         config.display(),
@@ -250,33 +250,34 @@ pub enum RecoverError {
     OtherConfig {
         /// The configuration file.
         config: PathBuf,
-        /// Its node.
+        /// The node ID in the configuration file.
         found: NodeId,
-        /// The data directory.
+        /// The data directory being recovered.
         dir: PathBuf,
-        /// Its node.
+        /// The node ID of the data directory.
         id: NodeId,
     },
 }
 
-/// Why a command failed. Programs match [`CliError`] as a whole, so it gets no more variants.
+/// An internal superset of [`CliError`]. New failures go here, because applications may match the
+/// public enum exhaustively.
 #[derive(Debug)]
 pub(super) enum Failure {
     Known(CliError),
-    /// The whole message.
+    /// The command was rejected with this error message.
     Refused(String),
     Key(KeyError),
-    /// This key has no value.
+    /// The requested key does not exist.
     Absent(String),
-    /// A write is committed at this offset, and the output has failed.
+    /// A write committed at this offset, but printing the result failed.
     Unprinted(i64, io::Error),
 }
 
 impl Failure {
-    /// The exit code and the message.
-    pub(super) fn ending(&self) -> (u8, String) {
+    /// Returns the process exit code and the error message.
+    pub(super) fn code_and_message(&self) -> (u8, String) {
         match self {
-            // A wrong setting is no failure of the input.
+            // This is an invalid setting, so omit the "input or output failed" prefix.
             Self::Known(CliError::Io(error))
                 if error.kind() == io::ErrorKind::InvalidInput && error.get_ref().is_some() =>
             {
@@ -318,7 +319,7 @@ impl From<StorageError> for CliError {
 }
 
 impl CliError {
-    /// Adds `advice` if the command gave up, because a leader may have taken its request.
+    /// Appends `advice` to a timeout error, where the request may or may not have taken effect.
     pub(super) fn if_unknown(mut self, advice: &str) -> Self {
         if let Self::NoAnswer { answers, .. } = &mut self {
             *answers = format!("{}. {advice}", answers.trim_end_matches('.'));
@@ -326,7 +327,7 @@ impl CliError {
         self
     }
 
-    /// With what the process ends: see [`ServerError::exit_code`]; 1 for all other failures.
+    /// Returns the process exit code: [`ServerError::exit_code`] for node errors, and 1 otherwise.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -335,7 +336,7 @@ impl CliError {
         }
     }
 
-    /// Whether our reader went away before the end.
+    /// Returns whether the reader of standard output closed the pipe early.
     pub(super) fn is_broken_pipe(&self) -> bool {
         let source = match self {
             Self::Io(source) | Self::Dev(DevError::Output(source)) => source,

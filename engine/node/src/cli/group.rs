@@ -12,8 +12,9 @@ use quorate_wire::describe_groups::DescribedGroup;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-const RIGHTS: &str = "A user needs DESCRIBE on the topic to see groups, READ to reset them, and \
-                      DELETE to delete them. A log with records=kraft has no groups";
+const PERMISSIONS_HINT: &str = "\
+    A user needs DESCRIBE on the topic to see groups, READ to reset them, and \
+    DELETE to delete them. A log with records=kraft has no groups";
 
 #[derive(Serialize)]
 struct Group {
@@ -30,7 +31,7 @@ struct Member {
     instance_id: Option<String>,
     client_id: String,
     host: String,
-    /// The partition is assigned to it.
+    /// Whether the log's partition is assigned to this member.
     reads: bool,
 }
 
@@ -49,7 +50,9 @@ pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
             Err(Failure::Known(CliError::Client(error)))
                 if error.error_code() == Some(ErrorCode::GROUP_AUTHORIZATION_FAILED) =>
             {
-                Ok(Err(Failure::Refused(format!("{error}. {RIGHTS}"))))
+                Ok(Err(Failure::Refused(format!(
+                    "{error}. {PERMISSIONS_HINT}"
+                ))))
             }
             Err(Failure::Known(error)) => Err(error),
             done => Ok(done),
@@ -57,14 +60,14 @@ pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
     })?
 }
 
-/// The earliest and the latest offset.
+/// Returns the earliest and latest offsets of the log.
 async fn range(client: &mut Client) -> Result<(Offset, Offset), ClientError> {
     let earliest = client.list_offsets(OffsetSpec::Earliest).await?;
     Ok((earliest, client.list_offsets(OffsetSpec::Latest).await?))
 }
 
-/// Whether an assignment of the consumer protocol has a partition. It begins with a version and
-/// the number of topics, and the first topic has its name and the number of its partitions.
+/// Returns whether a consumer protocol assignment contains a partition. The encoding starts with a
+/// version, the topic count, and the first topic's name and partition count.
 fn has_partition(assignment: &[u8]) -> bool {
     let [_, _, 0, 0, 0, 1..=255, high, low, rest @ ..] = assignment else {
         return false;

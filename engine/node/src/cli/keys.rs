@@ -35,13 +35,14 @@ pub(super) fn run(command: &KeyCommand) -> Result<(), Failure> {
             out: Output::new(),
             json: command.shared().json,
         };
-        let done = carry_out(&client, command, &input, &mut printer).await;
+        let done = execute(&client, command, &input, &mut printer).await;
         let flushed = printer.out.flush();
         Ok(done.and(flushed.map_err(Failure::from)))
     })?
 }
 
-/// One byte more than a batch holds is enough for the refusal.
+/// Reads a value from standard input. Stops one byte past the batch limit, which is enough to
+/// reject an oversized value.
 fn read_value() -> io::Result<Vec<u8>> {
     if io::stdin().is_terminal() {
         logging::say("type the value, and end it with Ctrl-D\n");
@@ -57,7 +58,7 @@ fn bytes_or<'a>(argument: &'a Option<OsString>, default: &'a [u8]) -> &'a [u8] {
     argument.as_ref().map_or(default, |text| text.as_bytes())
 }
 
-async fn carry_out(
+async fn execute(
     client: &Client,
     command: &KeyCommand,
     input: &[u8],
@@ -129,7 +130,7 @@ async fn carry_out(
     }
 }
 
-/// Waits for a leader as long as it takes.
+/// Prints changes from `watch` as they arrive, retrying indefinitely while there is no leader.
 async fn follow(mut watch: Watch, printer: &mut Printer) -> Result<(), Failure> {
     loop {
         let changes = match watch.next().await {
@@ -162,7 +163,8 @@ impl Printer {
             && self.json
         {
             let actual = failed.actual.map(|offset| offset.0);
-            // The exit code and the message say it too.
+            // Ignore output errors, because the exit code and error message also report the
+            // failure.
             let _ = self
                 .out
                 .json(&json!({ "failed": failed.name, "actual_offset": actual }));
@@ -180,7 +182,7 @@ impl Printer {
         }
     }
 
-    /// `offset: key = value`, or `offset: key deleted`.
+    /// Prints a record as `offset: key = value`, as `offset: key deleted`, or as JSON.
     fn record(&mut self, shown: &Shown<'_>) -> io::Result<()> {
         if self.json {
             return self.out.json(shown);

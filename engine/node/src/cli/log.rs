@@ -1,4 +1,5 @@
-//! `quorate log dump` and `quorate log verify`: storage's own reading, printed.
+//! `quorate log dump` and `quorate log verify`, which read log files with the storage crate and
+//! print the results.
 
 use super::CliError;
 use super::args::{DumpArgs, VerifyArgs};
@@ -13,7 +14,7 @@ use serde::Serialize;
 use std::path::Path;
 use std::{fs, io};
 
-/// Prints the batches that a path holds, up to the first fault.
+/// Prints the batches in a file or log directory, stopping at the first error.
 pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
     if args.path.is_dir() {
         must_hold_a_log(&args.path)?;
@@ -32,7 +33,7 @@ pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
                     out.line(line)?;
                 }
             }
-            // What was read before it is shown as well.
+            // Show the batches that were read before the error.
             Err(error) => {
                 out.flush()?;
                 return Err(error.into());
@@ -42,20 +43,21 @@ pub(super) fn dump(args: &DumpArgs) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
-/// Checks a log and says what it holds.
+/// Verifies a log directory and prints a summary.
 pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
     must_hold_a_log(&args.dir)?;
     let bytes_total = bytes_in(&args.dir);
     let mut meter = Meter::new("checked", args.progress);
     let mut progress = |_: &Path, bytes: u64| meter.tell(bytes, bytes_total);
     let result = refuse_strays(&args.dir).and_then(|()| verify_dir(&args.dir, &mut progress));
-    let told = tell(args, &result);
-    // A fault is one whether somebody reads of it or not.
+    let printed = print_result(args, &result);
+    // Damage takes precedence over an output error such as a closed pipe.
     result.map_err(Box::new)?;
-    Ok(told?)
+    Ok(printed?)
 }
 
-/// Refuses the snapshots that a start refuses. A copy of a log may lack its `meta.properties`.
+/// Rejects the stray snapshots that a node would reject at startup. `meta.properties` is optional,
+/// because a copied log may lack it.
 fn refuse_strays(dir: &Path) -> Result<(), VerifyFault> {
     let meta = Meta::read(&dir.join("..")).ok().flatten();
     let cluster_id = meta.as_ref().and_then(Meta::known_cluster_id);
@@ -66,7 +68,7 @@ fn refuse_strays(dir: &Path) -> Result<(), VerifyFault> {
     })
 }
 
-fn tell(args: &VerifyArgs, result: &Result<VerifyReport, VerifyFault>) -> io::Result<()> {
+fn print_result(args: &VerifyArgs, result: &Result<VerifyReport, VerifyFault>) -> io::Result<()> {
     let mut out = Output::new();
     match result {
         Ok(report) if args.json => out.json(&VerifyJson::sound(report))?,
@@ -77,7 +79,7 @@ fn tell(args: &VerifyArgs, result: &Result<VerifyReport, VerifyFault>) -> io::Re
     out.flush()
 }
 
-/// Length of all segments.
+/// Returns the total size of the segment files in `dir`.
 fn bytes_in(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let logs = entries.filter(|entry| entry.path().extension().is_some_and(|kind| kind == "log"));
@@ -85,7 +87,7 @@ fn bytes_in(dir: &Path) -> u64 {
         .sum()
 }
 
-/// What was found, as one object.
+/// The JSON output of `quorate log verify`.
 #[derive(Serialize)]
 struct VerifyJson<'a> {
     sound: bool,
@@ -146,8 +148,8 @@ impl<'a> VerifyJson<'a> {
     }
 }
 
-/// A directory without segments has no fault, and is not what was meant. One that cannot be read is
-/// left to those who read it next.
+/// Rejects a directory without segments, which would otherwise pass as an undamaged log. Read
+/// errors are left for the next step to report.
 fn must_hold_a_log(dir: &Path) -> Result<(), CliError> {
     let Ok(entries) = fs::read_dir(dir) else {
         return Ok(());
@@ -161,7 +163,7 @@ fn must_hold_a_log(dir: &Path) -> Result<(), CliError> {
     Err(CliError::NoLog { dir })
 }
 
-/// A batch in a line; each of its records, if they were asked for, in one below.
+/// Formats a batch as one line, followed by one line per record if records were requested.
 fn lines(batch: &BatchDump) -> Vec<String> {
     let mut line = format!(
         "{} {}: offsets {} to {}, epoch {}, {} records, {} bytes, crc {:08x}",
@@ -221,7 +223,7 @@ mod tests {
     use super::*;
     use quorate_format::{BatchBuilder, LeaderChange, NewRecord, leader_change_batch};
     use quorate_raft::{Epoch, Offset};
-    /// The lines of a segment with these batches.
+    /// Writes `batches` to a segment file and returns its dump.
     fn dumped(batches: &[Vec<u8>], listed: Listed) -> Vec<String> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("00000000000000000040.log");

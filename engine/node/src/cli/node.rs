@@ -1,4 +1,4 @@
-//! The commands that make and run nodes: format, random-uuid, server, dev.
+//! The commands that create and run nodes: `format`, `random-uuid`, `server` and `dev`.
 
 use super::CliError;
 use super::args::{Access, Addresses, Bootstrap, DevArgs, FormatArgs, Quorum, ServerArgs};
@@ -28,7 +28,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, thread};
 
-/// How long a running `quorate dev` may take to start a new voter.
+/// The maximum time to wait for a running `quorate dev` to start a new voter.
 const START_WAIT: Duration = Duration::from_secs(10);
 
 fn read_config(path: &Path) -> Result<ServerConfig, CliError> {
@@ -39,7 +39,7 @@ fn read_config(path: &Path) -> Result<ServerConfig, CliError> {
     Ok(config)
 }
 
-/// Formats the data directory that the configuration names and says what it has become.
+/// Formats the configured data directory, optionally from a backup, and prints its identity.
 pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
     let config = read_config(&args.config)?;
     let request = FormatRequest {
@@ -111,7 +111,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
-/// Says how the log of a restored quorum continues.
+/// Returns a message that describes the restored records and the offset at which new records begin.
 fn restored(backup: &Path, offset_gap: Option<i64>) -> Result<String, CliError> {
     let info = open_snapshot(&FileDisk, backup)?;
     let policy = info.voters.and_then(|set| set.voters.policy);
@@ -131,17 +131,18 @@ fn restored(backup: &Path, offset_gap: Option<i64>) -> Result<String, CliError> 
     ))
 }
 
-/// Stores how the log is to be flushed: as told, or as tried out, once for a device.
+/// Stores the log's flush method. Uses the requested method if there is one, and otherwise measures
+/// the device unless a result for it is already stored.
 fn choose_flush_method(
     config: &ServerConfig,
-    told: Option<&str>,
+    requested: Option<&str>,
     out: &mut Output,
 ) -> Result<(), CliError> {
     let dir = &config.log_dir;
-    // The log may be on another disk than the directory that it is in.
+    // The log directory may be on a different disk than the data directory.
     let log_dir = config.topic_dir();
     let device = flush_probe::device_of(&log_dir)?;
-    let choice = match told {
+    let choice = match requested {
         Some(method) => Choice {
             method: method.into(),
             device,
@@ -160,7 +161,8 @@ fn choose_flush_method(
                 }
             };
             match flush_probe::probe(&log_dir, engine, flush_probe::MEASURED) {
-                // The directory is formatted, and the default method works everywhere.
+                // Not fatal: the directory is already formatted, and the default method works
+                // everywhere.
                 Err(error) if error.lacks_ring() => {
                     out.line(format_args!("flush methods were not measured: {error}"))?;
                     return Ok(());
@@ -173,8 +175,8 @@ fn choose_flush_method(
     Ok(out.line(choice)?)
 }
 
-/// Says before there is data that a file system cannot keep it. A directory that is somebody's
-/// already is left to the checks of formatting.
+/// Checks that the file system is suitable before a new data directory is formatted. An already
+/// formatted directory is skipped.
 fn check_file_system(config: &ServerConfig) -> Result<(), CliError> {
     let dir = &config.log_dir;
     if Meta::read(dir).map_err(FormatError::from)?.is_none() {
@@ -195,7 +197,7 @@ pub(super) fn random_uuid() -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
-/// Runs a node until it is told to stop.
+/// Runs a node from a configuration file until it receives a stop signal.
 pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
     if let Some(parent) = args.die_with_parent {
         die_with(parent)?;
@@ -231,13 +233,13 @@ pub(super) fn dev(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> 
     }
 }
 
-/// Makes one more voter for the quorum of `quorate dev`, which starts it.
+/// Creates a node, waits for the running `quorate dev` to start it, and adds it as a voter.
 fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
     let quorum = RunningQuorum::find(options)?;
     let bootstrap = Bootstrap::of(&quorum);
     use_access(&bootstrap.quorum.access)?;
     change(&bootstrap, async |client| {
-        // A quorum that takes no voters says so before there is a directory.
+        // Try first, so that no directory is created if the quorum cannot add voters.
         let next = client.add_voter(quorum.next_id()?).await;
         let is_missing = |done: &Result<(), ClientError>| {
             let error = done.as_ref().err().and_then(ClientError::error_code);
@@ -266,14 +268,14 @@ fn add_dev_voter(options: &DevOptions) -> Result<(), CliError> {
     })
 }
 
-/// Takes a voter out of the quorum of `quorate dev`, which stops it.
+/// Removes a voter from the quorum, and marks it so that the running `quorate dev` stops it.
 fn remove_dev_voter(options: &DevOptions, id: NodeId) -> Result<(), CliError> {
     let quorum = RunningQuorum::find(options)?;
     let bootstrap = Bootstrap::of(&quorum);
     use_access(&bootstrap.quorum.access)?;
     change(&bootstrap, async |client| {
         let removed = client.remove_voter(id).await;
-        // Somebody may have removed it with another command.
+        // The voter may already have been removed with another command.
         let error = removed.as_ref().err().and_then(ClientError::error_code);
         if error != Some(ErrorCode::VOTER_NOT_FOUND) || !quorum.has(id) {
             removed?;
@@ -299,10 +301,11 @@ impl Bootstrap {
     }
 }
 
-/// Stops this process gracefully when `parent` ends, so that voters don't outlive their supervisor.
+/// Stops this process gracefully when `parent` exits, so that voters do not outlive their
+/// supervisor.
 ///
-/// Not by PR_SET_PDEATHSIG: that comes once for each thread of a killed parent, and a second
-/// SIGTERM cuts a graceful stop short.
+/// This uses a pidfd because `PR_SET_PDEATHSIG` fires once per thread of a killed parent, and a
+/// second SIGTERM would cut the graceful shutdown short.
 fn die_with(parent: i32) -> Result<(), CliError> {
     let gone = CliError::ParentGone { parent };
     let Some(pid) = Pid::from_raw(parent) else {
@@ -311,14 +314,14 @@ fn die_with(parent: i32) -> Result<(), CliError> {
     let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else {
         return Err(gone);
     };
-    // It may have ended before, and its id may be somebody else's by now.
+    // The parent may have exited already, and its process ID may have been reused.
     if getppid() != Some(pid) {
         return Err(gone);
     }
     let watch = move || {
         let mut ends = [PollFd::new(&handle, PollFlags::IN)];
         while poll(&mut ends, None) == Err(Errno::INTR) {}
-        // To this process: there is nobody who could refuse it.
+        // A process is always permitted to signal itself.
         let _ = kill_process(getpid(), Signal::TERM);
     };
     let thread = thread::Builder::new().name("parent-watch".into());
@@ -326,7 +329,7 @@ fn die_with(parent: i32) -> Result<(), CliError> {
     Ok(())
 }
 
-#[allow(clippy::disallowed_methods)] // the command line is where time comes in
+#[allow(clippy::disallowed_methods)] // commands may read the real clock
 pub(super) fn unix_s() -> u64 {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
     elapsed.map_or(0, |elapsed| elapsed.as_secs())

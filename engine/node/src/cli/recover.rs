@@ -1,4 +1,16 @@
-//! `quorate recover`: one surviving directory becomes the only voter of its quorum.
+//! `quorate recover`, which makes one surviving node the only voter after a quorum has permanently
+//! lost its majority.
+//!
+//! The command works offline on the data directories given with `--dir`:
+//!
+//! 1. It locks and reads them, and rejects logs of different clusters or histories.
+//! 2. It selects the log that would win an election. `proof` decides whether committed records may
+//!    be missing from that log.
+//! 3. It checks that no other voter accepts connections, because two quorums would diverge.
+//! 4. It writes a new log with the same records and a single voter, and keeps the old log.
+//!
+//! New records start after a gap in offsets and epochs, so that numbers which the lost voters may
+//! have used are not reused. An interrupted run can be repeated.
 
 mod proof;
 
@@ -33,18 +45,19 @@ const AFTER_DAMAGE: &str = "Start the surviving voters together, so that they re
                             Or restore the damaged file from a copy. Otherwise give only the other \
                             directories, or restore a backup: both may lose records";
 
-/// A data directory that is given.
-struct Given {
+/// A surviving data directory passed with `--dir`, locked and read.
+struct SurvivingDir {
     dir: PathBuf,
     log_dir: PathBuf,
     meta: Meta,
-    /// Its meta.properties is damaged or missing.
+    /// Whether a new identity was generated because `meta.properties` is damaged or missing.
     has_new_identity: bool,
     remains: Remains,
     _locks: [DirLock; 2],
 }
 
-/// Compares the directories, says what may be missing, and makes the best one the only voter.
+/// Compares the directories, reports possible data loss, and makes the most up-to-date node the
+/// only voter.
 pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let config = args.config.as_deref().map(ServerConfig::from_file);
     let config = config.transpose()?;
@@ -71,12 +84,12 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         .dirs
         .iter()
         .map(|dir| read(dir, topic, args, config.as_ref()));
-    let given: Vec<Given> = given.collect::<Result<_, _>>()?;
-    refuse_strangers(&given)?;
-    given.iter().try_for_each(|one| say(summary(one)))?;
+    let given: Vec<SurvivingDir> = given.collect::<Result<_, _>>()?;
+    refuse_unrelated_logs(&given)?;
+    given.iter().try_for_each(|one| print_line(summary(one)))?;
     let best = longest(&given, config.as_ref())?;
-    let doubt = proof::doubt(&given, best);
-    say(doubt.as_deref().unwrap_or(PROVEN))?;
+    let loss_warning = proof::loss_warning(&given, best);
+    print_line(loss_warning.as_deref().unwrap_or(PROVEN))?;
     let gap = GapRule::or_clock(args.gap.offset_gap);
     let successor = Successor {
         dir: &best.log_dir,
@@ -87,18 +100,18 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         topic_id: (config.as_ref()).map_or(METADATA_TOPIC_ID, |config| config.topic_id),
     };
     let (id, OffsetAndEpoch { offset, epoch }) = (best.meta.node_id, successor.start);
-    say(format_args!(
+    print_line(format_args!(
         "plan: node {id} becomes the only voter. Its records keep their offsets, and new records \
          begin at offset {offset}. Its old log stays in {}. The new log needs {} MiB",
         successor.kept().display(),
         best.remains.bytes().div_ceil(1 << 20)
     ))?;
     if let Some(option) = args.only_plan() {
-        return say(format_args!("nothing was changed ({option})"));
+        return print_line(format_args!("nothing was changed ({option})"));
     }
     refuse_running(&other_voters(best, config.as_ref())?)?;
     config.iter().try_for_each(refuse_running_bootstrap)?;
-    if doubt.is_some() && !args.yes && io::stdin().is_terminal() {
+    if loss_warning.is_some() && !args.yes && io::stdin().is_terminal() {
         confirm()?;
     }
     if best.remains.recovered != Some(successor.start) || best.has_new_identity {
@@ -124,16 +137,17 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         let dir = one.dir.display();
         format!("never start {dir}: an earlier run made it an only voter, so it would lead too")
     }));
-    // The work is done, also if nobody reads this.
-    let _ = say(lines.join("\n"));
+    // The recovery has succeeded even if this cannot be printed.
+    let _ = print_line(lines.join("\n"));
     Ok(())
 }
 
-/// Prints a line. Unlike in other commands, a closed pipe is a failure: the work is still to do.
-fn say(line: impl Display) -> Result<(), Failure> {
+/// Prints a line. Unlike in other commands, a closed pipe is an error, because the recovery has not
+/// happened yet.
+fn print_line(line: impl Display) -> Result<(), Failure> {
     let mut out = Output::new();
-    let said = out.line(line).and_then(|()| out.flush());
-    said.map_err(|error| Failure::Refused(format!("cannot print the plan: {error}")))
+    let printed = out.line(line).and_then(|()| out.flush());
+    printed.map_err(|error| Failure::Refused(format!("cannot print the plan: {error}")))
 }
 
 fn confirm() -> Result<(), Failure> {
@@ -166,7 +180,8 @@ fn write(successor: &Successor<'_>) -> Result<(), Failure> {
     }
 }
 
-/// The lock of a directory would otherwise blame another process.
+/// Rejects a directory that is given twice, which would otherwise be reported as locked by another
+/// process.
 fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
     let mut seen = BTreeSet::new();
     let is_repeated = |dir: &&PathBuf| dir.canonicalize().is_ok_and(|real| !seen.insert(real));
@@ -179,8 +194,10 @@ fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
     }
 }
 
-/// The identity of a directory, and whether it is made anew. The configuration names the node if
-/// its file is damaged or missing. The log names the cluster, or else the node draws an id.
+/// Returns a directory's identity, and whether it had to be regenerated.
+///
+/// If `meta.properties` is damaged or missing, the node ID comes from `config` and the directory ID
+/// is new. The node later takes the cluster ID from the log, or generates one.
 fn identity(
     dir: &Path,
     log_dir: &Path,
@@ -211,7 +228,7 @@ fn identity(
             "{fault}, or name the configuration of this node with --config"
         )));
     };
-    say(format_args!(
+    print_line(format_args!(
         "meta.properties in {} is {state}. The node gets a new directory id",
         dir.display()
     ))?;
@@ -228,7 +245,7 @@ fn read(
     topic: &str,
     args: &RecoverArgs,
     config: Option<&ServerConfig>,
-) -> Result<Given, Failure> {
+) -> Result<SurvivingDir, Failure> {
     let log_dir = dir.join(format!("{topic}-0"));
     let (meta, has_new_identity) = identity(dir, &log_dir, config)?;
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
@@ -241,23 +258,23 @@ fn read(
             )));
         }
         finish_swap(&log_dir)?;
-        say(format_args!("completed an interrupted run in {dir}"))?;
+        print_line(format_args!("completed an interrupted run in {dir}"))?;
     }
     let remains = Remains::read(&log_dir, DirectoryId(meta.directory_id));
     if let Err(RecoveryError::Corrupt { .. }) = remains {
-        say(format_args!(
+        print_line(format_args!(
             "{} is damaged. Do not format it while the quorum has no majority. {AFTER_DAMAGE}",
             dir.display()
         ))?;
     }
     let remains = remains?;
     for file in &remains.damaged {
-        say(format_args!(
+        print_line(format_args!(
             "{} is damaged. It has no records, so it is left out",
             file.display()
         ))?;
     }
-    Ok(Given {
+    Ok(SurvivingDir {
         dir: dir.to_owned(),
         remains,
         log_dir,
@@ -267,8 +284,8 @@ fn read(
     })
 }
 
-/// Logs of different clusters or histories cannot be compared.
-fn refuse_strangers(given: &[Given]) -> Result<(), Failure> {
+/// Rejects directories of different clusters or histories, whose logs cannot be compared.
+fn refuse_unrelated_logs(given: &[SurvivingDir]) -> Result<(), Failure> {
     // A node that never reached its quorum has no cluster id.
     let mut members = given
         .iter()
@@ -298,7 +315,7 @@ fn refuse_strangers(given: &[Given]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn summary(one: &Given) -> String {
+fn summary(one: &SurvivingDir) -> String {
     let (id, log) = (one.meta.node_id, &one.remains.survivor);
     let dir = match one.remains.recovered {
         Some(_) => &log.dir,
@@ -308,17 +325,20 @@ fn summary(one: &Given) -> String {
     format!("node {id}: log end {end}, epoch {epoch}, in {dir}")
 }
 
-/// The directory that would win an election. Among equal ones it must be sound, and the one that
-/// needs no other command comes first.
-fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a Given, Failure> {
-    let end = |one: &Given| {
+/// Selects an undamaged directory among those with the most up-to-date log. Ties prefer the node
+/// that `config` describes, then one that was already recovered.
+fn longest<'a>(
+    given: &'a [SurvivingDir],
+    config: Option<&ServerConfig>,
+) -> Result<&'a SurvivingDir, Failure> {
+    let end = |one: &SurvivingDir| {
         (
             one.remains.survivor.last_epoch,
             one.remains.survivor.log_end,
         )
     };
     let last = given.iter().map(end).max();
-    let mut equal: Vec<&Given> = given.iter().filter(|one| Some(end(one)) == last).collect();
+    let mut equal: Vec<&SurvivingDir> = given.iter().filter(|one| Some(end(one)) == last).collect();
     equal.sort_by_key(|one| {
         let is_configured = config.is_some_and(|config| config.node_id == one.meta.node_id);
         (is_configured, one.remains.recovered.is_some())
@@ -332,7 +352,7 @@ fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a 
         match one.remains.check_records() {
             Ok(()) => return Ok(one),
             Err(error) => {
-                say(format_args!("{} is damaged: {error}", one.dir.display()))?;
+                print_line(format_args!("{} is damaged: {error}", one.dir.display()))?;
                 damage.push(one.dir.display().to_string());
             }
         }
@@ -343,20 +363,24 @@ fn longest<'a>(given: &'a [Given], config: Option<&ServerConfig>) -> Result<&'a 
     )))
 }
 
-/// Where the new log begins: a gap after all offsets and epochs of the given logs.
-fn new_start(given: &[Given], best: &Given, gap: GapRule) -> Result<OffsetAndEpoch, Failure> {
+/// Returns the offset and epoch at which new records start, leaving a gap after all given logs.
+fn new_start(
+    given: &[SurvivingDir],
+    best: &SurvivingDir,
+    gap: GapRule,
+) -> Result<OffsetAndEpoch, Failure> {
     let mut end = OffsetAndEpoch::default();
     for log in given.iter().map(|one| &one.remains.survivor) {
         end.offset = end.offset.max(log.log_end);
         end.epoch = end.epoch.max(log.quorum_epoch).max(log.last_epoch);
     }
-    // Clients may have seen the first epochs of a log that an earlier run made of another node.
+    // An earlier run may have recovered another node, whose offsets and epochs clients have seen.
     let others = given.iter().filter(|one| one.dir != best.dir);
     for start in others.filter_map(|one| one.remains.recovered) {
         end.epoch = end.epoch.max(start.epoch);
         end.offset = end.offset.max(start.offset);
     }
-    // A repeated command changes nothing, unless its first run was not by the clock.
+    // Reuse an earlier run's clock-based start, so that repeating the command changes nothing.
     let is_enough = |start: &OffsetAndEpoch| {
         let is_by_clock = start_of_epoch(start.epoch) == Some(*start);
         let is_after = start.offset > end.offset && start.epoch > end.epoch;
@@ -372,9 +396,9 @@ fn new_start(given: &[Given], best: &Given, gap: GapRule) -> Result<OffsetAndEpo
     })
 }
 
-/// Where the other voters are reached: as the log names them, or else the configuration.
+/// Returns the other voters' addresses from the log, or from `config` if the log has no voter set.
 fn other_voters(
-    best: &Given,
+    best: &SurvivingDir,
     config: Option<&ServerConfig>,
 ) -> Result<Vec<(NodeId, Endpoint)>, RecoverError> {
     let own = best.meta.node_id;
@@ -415,8 +439,10 @@ fn other_voters(
     Ok(voters)
 }
 
+/// Checks that the other voters are stopped.
+///
 /// # Errors
-/// If somebody listens where another voter is reached.
+/// Fails if any of their addresses accepts connections.
 fn refuse_running(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
     for (id, endpoint) in voters {
         if accepts_connections(endpoint) {
@@ -427,7 +453,8 @@ fn refuse_running(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
     Ok(())
 }
 
-/// The voters may have moved or changed since the survivor stopped.
+/// Fails if a bootstrap server accepts connections. This catches voters that moved or joined after
+/// the survivor stopped.
 fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
     let mut servers = config.bootstrap_servers.iter();
     match servers.find(|endpoint| accepts_connections(endpoint)) {
@@ -439,8 +466,9 @@ fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
     }
 }
 
-/// As the log or the configuration has it; a node that leads corrects its address.
-fn own_voter(best: &Given, config: Option<&ServerConfig>) -> LoggedVoter {
+/// Builds the voter set entry of the recovered node, with its address from `config` or else the
+/// log. The node corrects a stale address once it is the leader.
+fn own_voter(best: &SurvivingDir, config: Option<&ServerConfig>) -> LoggedVoter {
     let key = ReplicaKey::new(best.meta.node_id, DirectoryId(best.meta.directory_id));
     let listener = |name: &str, endpoint: Endpoint| VoterListener {
         name: name.to_owned(),
@@ -454,8 +482,8 @@ fn own_voter(best: &Given, config: Option<&ServerConfig>) -> LoggedVoter {
             vec![listener(&own.name, own.advertised.clone())]
         }
         (None, Some(voter)) => voter.listeners.clone(),
-        // A voter that was removed. It leads alone, so nobody needs the address before it corrects
-        // it.
+        // The node was removed from the voter set. A placeholder suffices, because it elects itself
+        // and then corrects the address.
         (None, None) => {
             let endpoint = Endpoint {
                 host: "localhost".into(),

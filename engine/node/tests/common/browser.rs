@@ -1,23 +1,20 @@
-//! A headless Chromium, driven through chromedriver by the WebDriver protocol: JSON over HTTP.
+//! A headless Chromium, controlled through chromedriver with the WebDriver protocol.
 //!
-//! Needs the programs `chromium` and `chromedriver` (Debian: chromium, chromium-driver). Nothing
-//! leaves this machine: the browser is told to do nothing by itself.
+//! It needs `chromium` and `chromedriver` (Debian: chromium, chromium-driver). The browser's
+//! background networking is disabled, so no request leaves the machine.
 
 use super::http::exchange;
 use super::wait_for;
-use quorate_testbed::PortBlock;
+use quorate_testbed::{PortBlock, Process};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-const START_LIMIT: Duration = Duration::from_secs(60);
-
-/// A browser with one window. Ends when dropped.
+/// A browser with one window, which exits when this value is dropped.
 pub struct Browser {
-    driver: Child,
+    _driver: Process,
     address: String,
     session: String,
     _profile: TempDir,
@@ -25,28 +22,26 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts one.
-    ///
-    /// # Panics
-    /// If the programs are not there or do not start.
+    /// Starts a browser. Panics if Chromium or chromedriver is missing or fails to start.
     pub fn start() -> Self {
         let ports = PortBlock::acquire().expect("free ports");
         let port = ports.base();
-        let driver = Command::new("chromedriver")
+        let mut command = Command::new("chromedriver");
+        command
             .arg(format!("--port={port}"))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
+            .stderr(Stdio::null());
+        let driver = Process::spawn(&mut command)
             .expect("chromedriver (Debian: apt-get install chromium chromium-driver)");
         let mut browser = Self {
-            driver,
+            _driver: driver,
             address: format!("127.0.0.1:{port}"),
             session: String::new(),
             _profile: tempfile::tempdir().expect("a directory"),
             _ports: ports,
         };
-        wait_for("chromedriver is ready", START_LIMIT, || {
+        wait_for("chromedriver is ready", || {
             let status = browser.call("GET", "/status", &Value::Null).ok()?;
             status["ready"].as_bool().filter(|ready| *ready)
         });
@@ -79,7 +74,7 @@ impl Browser {
         }}})
     }
 
-    /// One command of the WebDriver protocol; its value, or the error in words.
+    /// Sends a WebDriver command, and returns its value or an error message.
     fn call(&self, method: &str, path: &str, body: &Value) -> Result<Value, String> {
         let path = match &*self.session {
             "" => path.to_owned(),
@@ -110,13 +105,13 @@ impl Browser {
         opened.expect("a page");
     }
 
-    /// What a function body gives, evaluated in the page.
+    /// Evaluates a JavaScript function body in the page and returns its result.
     pub fn run(&self, script: &str) -> Value {
         let body = json!({"script": script, "args": []});
         self.call("POST", "/execute/sync", &body).expect(script)
     }
 
-    /// The text that somebody sees in the first element that `selector` finds; empty without one.
+    /// Returns the visible text of the first element that matches `selector`, or an empty string.
     pub fn text(&self, selector: &str) -> String {
         let script = format!(
             "const found = document.querySelector({selector:?}); \
@@ -125,7 +120,7 @@ impl Browser {
         self.run(&script).as_str().unwrap_or_default().to_owned()
     }
 
-    /// What the page complained about in its console since the last call.
+    /// Returns the messages that the page has written to the console since the previous call.
     pub fn complaints(&self) -> Vec<String> {
         let entries = self
             .call("POST", "/se/log", &json!({"type": "browser"}))
@@ -141,7 +136,7 @@ impl Browser {
         self.call("POST", "/window/rect", &body).expect("a size");
     }
 
-    /// Light or dark, as the operating system would say.
+    /// Emulates the operating system's color scheme, which is `light` or `dark`.
     pub fn prefer(&self, scheme: &str) {
         let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
         let body = json!({"cmd": "Emulation.setEmulatedMedia", "params": {"features": features}});
@@ -149,7 +144,7 @@ impl Browser {
         done.expect("an emulated medium");
     }
 
-    /// A picture of the page, if `QUORATE_TEST_PICTURES` names a directory to keep it in.
+    /// Saves a screenshot in the directory that `QUORATE_TEST_PICTURES` names, if it is set.
     pub fn picture(&self, name: &str) {
         let Some(dir) = std::env::var_os("QUORATE_TEST_PICTURES") else {
             return;
@@ -165,9 +160,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Ends the browser; the driver then has no children left.
+        // Close the browser first, so that killing the driver leaves no orphans.
         let _ = self.call("DELETE", "", &Value::Null);
-        let _ = self.driver.kill();
-        let _ = self.driver.wait();
     }
 }

@@ -1,6 +1,6 @@
-//! librdkafka, set up as an ordinary client would be, and reading the whole log with it.
+//! Helpers that configure librdkafka like an ordinary client and read the log with it.
 
-use super::{Deadline, TOPIC, s, wait_for};
+use super::{Deadline, TOPIC, WAIT_LIMIT, s, wait_for};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
@@ -8,23 +8,23 @@ use rdkafka::message::{BorrowedMessage, Headers, Message};
 use rdkafka::{Offset, TopicPartitionList};
 use std::time::Duration;
 
-/// A record as a consumer got it.
+/// A record that a consumer has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Where it is.
+    /// The record's offset in the log.
     pub offset: i64,
-    /// Its key, if any.
+    /// The record's key, if it has one.
     pub key: Option<Vec<u8>>,
-    /// Its value, if any.
+    /// The record's value, or `None` for a tombstone.
     pub value: Option<Vec<u8>>,
-    /// Its headers in order.
+    /// The record's headers, in their original order.
     pub headers: Vec<(String, Option<Vec<u8>>)>,
-    /// Its timestamp in ms since 1970.
+    /// The record's timestamp in milliseconds since the Unix epoch.
     pub timestamp_ms: Option<i64>,
 }
 
 impl Record {
-    /// Copies what librdkafka lends.
+    /// Copies a message out of librdkafka's buffer.
     pub fn of(message: &BorrowedMessage<'_>) -> Self {
         let headers = message
             .headers()
@@ -42,8 +42,8 @@ impl Record {
     }
 }
 
-/// What producers and consumers have in common. Only what a test can't wait for differs from
-/// librdkafka's defaults: how long it stays away from a node whose connection failed.
+/// Returns the base configuration for producers and consumers. It shortens librdkafka's reconnect
+/// backoff, which would slow the tests down.
 pub fn client_config(bootstrap: &str) -> ClientConfig {
     let mut config = ClientConfig::new();
     config
@@ -56,8 +56,8 @@ pub fn client_config(bootstrap: &str) -> ClientConfig {
     config
 }
 
-/// A consumer of the log from `offset` on that never jumps: an offset the log does not have is an
-/// error to it.
+/// Creates a consumer that starts at `offset`. An offset outside the log causes an error instead of
+/// a reset.
 pub fn consumer_from(bootstrap: &str, offset: i64) -> BaseConsumer {
     consumer_of(TOPIC, bootstrap, offset)
 }
@@ -79,16 +79,16 @@ fn consumer_of(topic: &str, bootstrap: &str, offset: i64) -> BaseConsumer {
     consumer
 }
 
-/// All records committed by now, with a consumer of its own. Others may be appending.
+/// Reads all currently committed records with a new consumer. Concurrent appends are allowed.
 pub fn read_all(bootstrap: &str) -> Vec<Record> {
     read_topic(bootstrap, TOPIC)
 }
 
-/// The same of a log with another topic.
+/// Reads all committed records like [`read_all`], from a log with a custom topic name.
 pub fn read_topic(bootstrap: &str, topic: &str) -> Vec<Record> {
     let consumer = consumer_of(topic, bootstrap, 0);
-    let deadline = Deadline::after(s(60));
-    let end = wait_for("the log tells its end", s(40), || {
+    let deadline = Deadline::after(WAIT_LIMIT);
+    let end = wait_for("the log tells its end", || {
         let watermarks = consumer.fetch_watermarks(topic, 0, Duration::from_secs(1));
         watermarks.ok().map(|(_, high)| high)
     });
@@ -97,7 +97,7 @@ pub fn read_topic(bootstrap: &str, topic: &str) -> Vec<Record> {
         deadline.check("a consumer reads to the end of the log");
         match consumer.poll(Duration::from_millis(100)) {
             Some(Ok(message)) if message.offset() < end => records.push(Record::of(&message)),
-            // Control records come to nobody: the end may be seen only by what lies behind it.
+            // Consumers never see control records, so the last offset before `end` may not arrive.
             Some(Ok(_) | Err(KafkaError::PartitionEOF(_))) => return records,
             Some(Err(error)) => assert_passing(&error),
             None => {}
@@ -105,8 +105,7 @@ pub fn read_topic(bootstrap: &str, topic: &str) -> Vec<Record> {
     }
 }
 
-/// # Panics
-/// Unless `error` is one that tells of a lost connection, which librdkafka sees to by itself.
+/// Asserts that `error` is a transient connection error, from which librdkafka recovers by itself.
 pub fn assert_passing(error: &KafkaError) {
     use rdkafka::types::RDKafkaErrorCode as Code;
     let code = error.rdkafka_error_code();
@@ -119,9 +118,9 @@ pub fn assert_passing(error: &KafkaError) {
     );
 }
 
-/// The earliest and the latest offset.
+/// Returns the earliest and the latest offset of the log.
 pub fn watermarks(voters: &quorate_testbed::Voters) -> (i64, i64) {
-    wait_for("the offsets", s(30), || {
+    wait_for("the offsets", || {
         // Without an assignment, librdkafka keeps metadata that names no leader for minutes.
         let consumer: BaseConsumer = client_config(&voters.bootstrap()).create().ok()?;
         consumer.fetch_watermarks(TOPIC, 0, s(5)).ok()

@@ -1,6 +1,6 @@
-//! Running the program: to its end within a limit, or in the background until it is told to stop.
+//! Helpers that run a command to completion, and that inspect or signal a process by its id.
 
-use super::{Deadline, pause};
+use quorate_testbed::{Process, poll_until};
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsStr;
 use std::fs;
@@ -9,68 +9,58 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The program under test.
+/// The path of the binary under test.
 pub const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
-/// What a finished command left.
+/// The result of a command that has exited.
 #[derive(Debug)]
 pub struct Finished {
-    /// How it ended.
+    /// The command's exit status.
     pub status: ExitStatus,
-    /// All of its standard output.
+    /// The command's complete standard output.
     pub stdout: String,
-    /// All of its standard error.
+    /// The command's complete standard error.
     pub stderr: String,
-    /// From start to end.
+    /// The time between spawning the command and noticing its exit.
     pub took: Duration,
 }
 
 impl Finished {
-    /// Its standard output.
-    ///
-    /// # Panics
-    /// If it failed.
+    /// Returns the standard output. Panics if the command failed.
     pub fn expect_success(self) -> String {
         assert!(self.status.success(), "{self:?}");
         self.stdout
     }
 }
 
-/// Runs `quorate` with `arguments` and `input` on its standard input to its end.
-///
-/// # Panics
-/// If it is not done within `limit`; it is killed then.
+/// Runs `quorate` with `arguments` to completion, as [`run`] does.
 pub fn quorate<A: AsRef<OsStr>>(arguments: &[A], input: &str, limit: Duration) -> Finished {
     let mut command = Command::new(QUORATE);
     command.args(arguments);
     run(command, input, limit)
 }
 
-/// The same for a command prepared by the caller.
+/// Runs `command` to completion, with `input` on its standard input.
 ///
 /// # Panics
-/// See [`quorate`].
+/// Kills the command and panics if it has not exited within `limit`.
 pub fn run(mut command: Command, input: &str, limit: Duration) -> Finished {
     let start = Instant::now();
-    let deadline = Deadline::after(limit);
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    let mut child = command.spawn().expect("a process");
+    let mut child = Process::spawn(&mut command).expect("a process");
     let stdout = drain(child.stdout.take().expect("piped"));
     let stderr = drain(child.stderr.take().expect("piped"));
     feed(&mut child, input.to_owned());
-    while deadline.is_ahead() {
-        if let Some(status) = child.try_wait().expect("a child to wait for") {
-            return Finished {
-                status,
-                stdout: stdout.join().expect("a reader"),
-                stderr: stderr.join().expect("a reader"),
-                took: start.elapsed(),
-            };
-        }
-        pause(Duration::from_millis(2));
+    if let Some(status) = poll_until(limit, || child.try_wait().expect("a child to wait for")) {
+        return Finished {
+            status,
+            stdout: stdout.join().expect("a reader"),
+            stderr: stderr.join().expect("a reader"),
+            took: start.elapsed(),
+        };
     }
     child.kill().expect("a child to kill");
     let (stdout, stderr) = (stdout.join(), stderr.join());
@@ -85,35 +75,37 @@ fn drain(mut from: impl Read + Send + 'static) -> thread::JoinHandle<String> {
     })
 }
 
-/// On its own thread, since the command may not read before somebody reads what it prints.
+/// Writes `input` from a separate thread, so that a command that does not read cannot block the
+/// test.
 fn feed(child: &mut Child, input: String) {
     let mut stdin = child.stdin.take().expect("piped");
-    // It may well end without having read everything.
+    // The command may exit without reading all its input.
     thread::spawn(move || drop(stdin.write_all(input.as_bytes())));
 }
 
-/// A process to signal: our own child, or a child of our `quorate dev`.
+/// A process that is known only by its id, such as a voter that `quorate dev` has spawned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Running {
     pid: i32,
 }
 
 impl Running {
-    /// The process with this id.
+    /// Creates a handle to the process `pid`.
     pub fn new(pid: i32) -> Self {
         assert!(pid > 1, "{pid} is none of ours");
         Self { pid }
     }
 
-    /// Its id.
+    /// Returns the process id.
     pub fn pid(self) -> i32 {
         self.pid
     }
 
-    /// Whether it still runs. A zombie without other threads does not: it has closed everything.
+    /// Returns whether the process is alive. A zombie counts as alive until its last thread has
+    /// exited, because its files stay open until then.
     pub fn is_running(self) -> bool {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid)).unwrap_or_default();
-        // The state follows the command, which is in parentheses and may contain any of them.
+        // The state follows the parenthesized command name, which may itself contain parentheses.
         let state = stat
             .rsplit_once(") ")
             .and_then(|(_, rest)| rest.chars().next());
@@ -125,18 +117,18 @@ impl Running {
         }
     }
 
-    /// Whether it runs the program under test, and not something that got the same id later.
+    /// Returns whether the process runs the binary under test, which guards against a reused id.
     fn is_ours(self) -> bool {
         let program = fs::canonicalize(QUORATE).expect("the program under test");
         let path = fs::read_link(format!("/proc/{}/exe", self.pid));
-        // Followed by " (deleted)" if it was built anew since.
+        // The link ends in " (deleted)" if the binary has been rebuilt.
         path.is_ok_and(|path| {
             path.to_string_lossy()
                 .starts_with(&*program.to_string_lossy())
         })
     }
 
-    /// Sends `signal` if it runs. Whether it did.
+    /// Sends `signal` if the process is a live `quorate`. Returns whether the signal was sent.
     pub fn signal(self, signal: Signal) -> bool {
         let pid = Pid::from_raw(self.pid).expect("positive");
         self.is_running() && self.is_ours() && kill_process(pid, signal).is_ok()

@@ -1,57 +1,56 @@
-//! `quorate dev`, run as its users do.
+//! Runs `quorate dev` in a [`Cluster`], and parses the addresses that it prints.
 
-use super::{QUORATE, Running, TestResult, s, wait_for};
-use quorate_testbed::{MachineLock, PortBlock};
+use super::{QUORATE, Running, TestResult, cluster, wait_for};
+use quorate_testbed::{Cluster, flush_log};
 use rustix::process::Signal;
 use serde_json::Value;
-use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
+use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Command, Stdio};
+
+/// The id under which the cluster runs `quorate dev`. The voters are children of that process.
+const SUPERVISOR: i32 = 0;
 
 /// A voter, as `quorate dev --json` describes it.
 pub struct DevVoter {
     pub id: i64,
-    /// HOST:PORT for clients.
+    /// The `HOST:PORT` of the voter's client listener.
     pub address: String,
-    /// HOST:PORT for its peers.
+    /// The `HOST:PORT` of the voter's controller listener.
     pub peer_address: String,
-    /// HOST:PORT of its admin listener.
+    /// The `HOST:PORT` of the voter's admin listener.
     pub admin_address: String,
     pub process: Running,
 }
 
-/// A running `quorate dev`. Dropped, it is killed, and its voters with it.
+/// A running `quorate dev`. Dropping this value kills the process and its voters.
 pub struct Dev {
-    child: Child,
-    /// Kept open: without it `quorate dev` ends.
-    _stdout: BufReader<ChildStdout>,
-    /// Id of the first leader.
+    cluster: Cluster,
+    /// The node id of the first leader.
     pub leader: i64,
     pub voters: Vec<DevVoter>,
-    _ports: PortBlock,
-    _machine: MachineLock,
 }
 
 impl Dev {
     /// Starts voters with their data in `dir` and waits for their first leader. Standard error is
     /// appended to the file `dir/stderr`.
     pub fn start(dir: &Path, voters: u16, prepare: impl Fn(&mut Command)) -> TestResult<Self> {
-        let (machine, ports) = (MachineLock::acquire()?, PortBlock::acquire()?);
-        let mut options = File::options();
-        let errors = options.create(true).append(true).open(dir.join("stderr"))?;
+        let mut cluster = cluster()?;
+        symlink(dir.join("stderr"), cluster.messages(SUPERVISOR))?;
         let mut command = Command::new(QUORATE);
         command.args(["dev", "--json", "--voters", &voters.to_string()]);
-        command.args(["--base-port", &ports.base().to_string(), "--dir"]);
+        command.args(["--base-port", &cluster.base_port().to_string(), "--dir"]);
         command.arg(dir.join("data")).stdin(Stdio::null());
         prepare(&mut command);
-        let mut child = command.stdout(Stdio::piped()).stderr(errors).spawn()?;
-        let mut stdout = BufReader::new(child.stdout.take().expect("piped"));
+        cluster.spawn(SUPERVISOR, command.stdout(Stdio::piped()))?;
+        let process = cluster.process_mut(SUPERVISOR).expect("a process");
+        // The pipe is only borrowed, because `quorate dev` exits when it is closed.
+        let stdout = process.stdout.as_mut().expect("piped");
         let mut line = String::new();
-        // It gives up by itself if nobody leads.
-        stdout.read_line(&mut line)?;
-        let errors = fs::read_to_string(dir.join("stderr"))?;
-        let said: Value = serde_json::from_str(&line).map_err(|e| format!("{e}: {errors}"))?;
+        // This read cannot hang, because `quorate dev` exits if no leader is elected.
+        BufReader::new(stdout).read_line(&mut line)?;
+        let summary: Value = serde_json::from_str(&line)?;
         let of = |voter: &Value| {
             let text = |key: &str| voter[key].as_str().expect(key).to_owned();
             let page = text("admin_address");
@@ -63,27 +62,27 @@ impl Dev {
                 process: Running::new(voter["pid"].as_i64().expect("a process") as i32),
             }
         };
-        let found = said["voters"].as_array().expect("voters");
+        let found = summary["voters"].as_array().expect("voters");
         assert_eq!(found.len(), usize::from(voters), "{line}");
+        let voters = Vec::from_iter(found.iter().map(of));
+        for voter in &voters {
+            flush_log(voter.process.pid() as u32);
+        }
         Ok(Self {
-            child,
-            _stdout: stdout,
-            leader: said["leader_id"].as_i64().expect("a leader"),
-            voters: found.iter().map(of).collect(),
-            _ports: ports,
-            _machine: machine,
+            cluster,
+            leader: summary["leader_id"].as_i64().expect("a leader"),
+            voters,
         })
     }
 }
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // Its voters end with it; some may have been killed before.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // The voters must be gone before the cluster releases their ports.
+        self.cluster.discard(SUPERVISOR);
         for voter in &self.voters {
             voter.process.signal(Signal::KILL);
-            wait_for("the end of a voter", s(20), || {
+            wait_for("the end of a voter", || {
                 (!voter.process.is_running()).then_some(())
             });
         }

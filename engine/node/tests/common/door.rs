@@ -1,14 +1,14 @@
-//! A listener where strangers come in, plain or encrypted, and their sockets.
+//! Blocking sockets that hide whether a listener uses plaintext or TLS.
 
 use quorate_security::{Channel, ClientSecurity, Speaker};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// The name in the certificates of voters.
+/// The host name in the voters' certificates.
 const HOST: &str = "localhost";
 
-/// Where a listener is, and how it is spoken to.
+/// The address of a listener, and the security settings that a client needs for it.
 #[derive(Clone)]
 pub struct Door {
     pub address: String,
@@ -36,33 +36,34 @@ impl From<&String> for Door {
     }
 }
 
-/// What goes through an encrypted socket, in the clear.
+/// The plaintext buffers of an encrypted socket.
 #[derive(Default)]
-struct Words {
-    heard: Vec<u8>,
-    said: Vec<u8>,
+struct Plaintext {
+    incoming: Vec<u8>,
+    outgoing: Vec<u8>,
 }
 
-impl Speaker for Words {
+impl Speaker for Plaintext {
     fn received(&mut self, bytes: &[u8]) {
-        self.heard.extend_from_slice(bytes);
+        self.incoming.extend_from_slice(bytes);
     }
 
     fn take_output(&mut self) -> Option<Vec<u8>> {
-        (!self.said.is_empty()).then(|| std::mem::take(&mut self.said))
+        (!self.outgoing.is_empty()).then(|| std::mem::take(&mut self.outgoing))
     }
 
     fn recycle(&mut self, _: Vec<u8>) {}
 }
 
-/// A socket behind a door.
+/// A blocking connection to a listener, which may be encrypted.
 pub struct Socket {
     pub stream: TcpStream,
-    encrypted: Option<(Channel, Words)>,
+    encrypted: Option<(Channel, Plaintext)>,
 }
 
 impl Socket {
-    /// Connects, and ends the handshake if there is one.
+    /// Connects to a listener and completes any handshake. `limit` is the timeout of each
+    /// operation.
     pub fn connect(door: &Door, limit: Duration) -> io::Result<Self> {
         let address: SocketAddr = door.address.parse().map_err(io::Error::other)?;
         let stream = TcpStream::connect_timeout(&address, limit)?;
@@ -76,11 +77,11 @@ impl Socket {
         let channel = channel.transpose().map_err(io::Error::other)?;
         let mut socket = Self {
             stream,
-            encrypted: channel.map(|channel| (channel, Words::default())),
+            encrypted: channel.map(|channel| (channel, Plaintext::default())),
         };
         while !socket.is_open() {
             socket.flush()?;
-            if !socket.is_open() && !socket.hear()? {
+            if !socket.is_open() && !socket.receive()? {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
@@ -94,20 +95,20 @@ impl Socket {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if let Some((channel, words)) = &mut self.encrypted {
-            while let Some(bytes) = channel.take_output(words) {
+        if let Some((channel, plaintext)) = &mut self.encrypted {
+            while let Some(bytes) = channel.take_output(plaintext) {
                 self.stream.write_all(&bytes)?;
             }
         }
         Ok(())
     }
 
-    /// Takes in what has come. Whether anything can still come.
-    fn hear(&mut self) -> io::Result<bool> {
-        let (channel, words) = self.encrypted.as_mut().expect("an encrypted socket");
+    /// Reads and decrypts more bytes. Returns false if the peer has closed the connection.
+    fn receive(&mut self) -> io::Result<bool> {
+        let (channel, plaintext) = self.encrypted.as_mut().expect("an encrypted socket");
         let mut bytes = [0; 16 << 10];
         let count = self.stream.read(&mut bytes)?;
-        let taken = channel.received(&bytes[..count], words);
+        let taken = channel.received(&bytes[..count], plaintext);
         taken.map_err(io::Error::other)?;
         Ok(count > 0)
     }
@@ -115,8 +116,8 @@ impl Socket {
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.encrypted {
             None => self.stream.write_all(bytes),
-            Some((_, words)) => {
-                words.said.extend_from_slice(bytes);
+            Some((_, plaintext)) => {
+                plaintext.outgoing.extend_from_slice(bytes);
                 self.flush()
             }
         }
@@ -129,14 +130,14 @@ impl Read for Socket {
             return self.stream.read(into);
         }
         loop {
-            let (_, words) = self.encrypted.as_mut().expect("an encrypted socket");
-            if !words.heard.is_empty() {
-                let count = into.len().min(words.heard.len());
-                into[..count].copy_from_slice(&words.heard[..count]);
-                words.heard.drain(..count);
+            let (_, plaintext) = self.encrypted.as_mut().expect("an encrypted socket");
+            if !plaintext.incoming.is_empty() {
+                let count = into.len().min(plaintext.incoming.len());
+                into[..count].copy_from_slice(&plaintext.incoming[..count]);
+                plaintext.incoming.drain(..count);
                 return Ok(count);
             }
-            if !self.hear()? {
+            if !self.receive()? {
                 return Ok(0);
             }
         }

@@ -1,28 +1,25 @@
-//! An HTTP client of a few lines, and a reader of Prometheus' text format that takes nothing on
-//! trust.
+//! A minimal HTTP client, and a strict parser for the Prometheus text format.
 
-use super::s;
+use super::WAIT_LIMIT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 
-/// What a listener answered.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answered {
-    /// 0 if it was no HTTP answer.
+    /// The status code, or 0 if the response was not HTTP.
     pub status: u16,
-    /// Everything behind the headers.
+    /// The response body.
     pub body: String,
 }
 
-/// Sends `bytes` to HOST:PORT and reads the response, or until the other side hangs up.
-///
-/// # Errors
-/// Not reachable, or cut off.
+/// Sends raw bytes to `HOST:PORT`, and reads until the response is complete or the peer
+/// disconnects.
 pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<Answered> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(s(20)))?;
-    stream.set_write_timeout(Some(s(20)))?;
+    stream.set_read_timeout(Some(WAIT_LIMIT))?;
+    stream.set_write_timeout(Some(WAIT_LIMIT))?;
     stream.write_all(bytes)?;
     let text = read_answer(&mut stream)?;
     let text = String::from_utf8_lossy(&text);
@@ -34,7 +31,7 @@ pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<Answered> {
     })
 }
 
-/// Reads as far as the response says that it goes: chromedriver does not hang up.
+/// Reads one response. It honors `Content-Length`, because chromedriver keeps the connection open.
 fn read_answer(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let (mut text, mut bytes) = (Vec::new(), [0; 16 * 1024]);
     loop {
@@ -46,7 +43,7 @@ fn read_answer(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     }
 }
 
-/// How long a response is, headers included, once those are there.
+/// Returns the total length of a response, once its headers have arrived.
 fn length_of(bytes: &[u8]) -> Option<usize> {
     let text = String::from_utf8_lossy(bytes);
     let (head, _) = text.split_once("\r\n\r\n")?;
@@ -58,33 +55,27 @@ fn length_of(bytes: &[u8]) -> Option<usize> {
     Some(head.len() + 4 + body?)
 }
 
-/// GETs a path.
-///
-/// # Errors
-/// See [`exchange`].
+/// Sends a GET request for `path` and returns the response.
 pub fn get(address: &str, path: &str) -> io::Result<Answered> {
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     exchange(address, request.as_bytes())
 }
 
-/// The samples of a page of metrics, by name with labels.
+/// Metric values, keyed by the metric's name together with its labels.
 pub type Samples = BTreeMap<String, f64>;
 
-/// Scrapes a node's /metrics.
-///
-/// # Panics
-/// If there is no response or it breaks a rule of the format.
+/// Scrapes a node's `/metrics`. Panics if the request fails or the response is malformed.
 pub fn scrape(address: &str) -> Samples {
     let answered = get(address, "/metrics").expect("an answer");
     assert_eq!(answered.status, 200, "{answered:?}");
     parse_metrics(&answered.body)
 }
 
-/// Reads text format 0.0.4 by its rules.
+/// Parses and validates version 0.0.4 of the Prometheus text format.
 ///
 /// # Panics
-/// On a line that is none, a sample without its family's HELP and TYPE before it, a family or a
-/// sample twice, a histogram that falls or whose last bucket is not its count.
+/// Panics on a malformed line, a sample without preceding HELP and TYPE lines, a duplicate family
+/// or sample, or a histogram whose buckets decrease or disagree with its count.
 pub fn parse_metrics(text: &str) -> Samples {
     assert!(text.ends_with('\n'));
     let mut samples = Samples::new();
@@ -131,7 +122,7 @@ pub fn parse_metrics(text: &str) -> Samples {
     samples
 }
 
-/// Each histogram's last bucket is its count.
+/// Asserts that the `+Inf` bucket of each histogram equals the histogram's count.
 fn check_counts(samples: &Samples) {
     let infinite = samples
         .iter()

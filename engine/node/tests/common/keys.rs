@@ -1,6 +1,6 @@
-//! Quorums with conditions, and our own client for them.
+//! Helpers for tests of conditional writes and reads by key, which use `quorate_client`.
 
-use super::{Finished, TestResult, format, run, s, sign};
+use super::{Finished, TestResult, WAIT_LIMIT, format, run, sign};
 use quorate_client::{Bytes, Client, ClientOptions, KeyError, ListenerKind, Offset};
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::io::Write as _;
@@ -10,16 +10,16 @@ use std::path::Path;
 pub fn set_policy(voters: &Voters, settings: &[&str]) -> Finished {
     let mut command = voters.client(&["quorum", "policy"]);
     command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-    run(command, "", s(60))
+    run(command, "", WAIT_LIMIT)
 }
 
-/// Switches conditions on.
+/// Enables conditional writes. A quorum of `quorate start` already has them enabled.
 pub fn with_conditions(voters: Voters) -> Voters {
     set_policy(&voters, &["conditions=on"]).expect_success();
     voters
 }
 
-/// A client that knows all nodes.
+/// Connects a client that has all nodes as its bootstrap servers.
 pub async fn client_with(voters: &Voters, options: ClientOptions) -> TestResult<Client> {
     let address = |id| ("127.0.0.1".to_owned(), voters.port(id));
     let bootstrap: Vec<_> = voters.ids().map(address).collect();
@@ -29,17 +29,18 @@ pub async fn client_with(voters: &Voters, options: ClientOptions) -> TestResult<
         .await?)
 }
 
-/// The same with the default options.
+/// Connects a client with the default options to the quorum.
 pub async fn client_of(voters: &Voters) -> TestResult<Client> {
     client_with(voters, ClientOptions::default()).await
 }
 
-/// The offset of the value of a key.
+/// Returns the offset of a key's current value, or `None` if the key is absent.
 pub async fn offset_of(client: &Client, key: &str) -> TestResult<Option<Offset>> {
     Ok(client.get(key).await?.entry.map(|entry| entry.offset))
 }
 
-/// The record whose condition has failed, and the actual offset.
+/// Returns the index of the record whose condition failed, and the actual offset. Panics on any
+/// other result.
 #[track_caller]
 pub fn failure_of(result: Result<Offset, KeyError>) -> (u32, Option<Offset>) {
     match result {
@@ -48,7 +49,7 @@ pub fn failure_of(result: Result<Offset, KeyError>) -> (u32, Option<Offset>) {
     }
 }
 
-/// The same batch, compressed with gzip.
+/// Returns a copy of `batch` whose records are compressed with gzip.
 pub fn gzipped(batch: &[u8]) -> TestResult<Bytes> {
     let mut encoder =
         flate2::write::GzEncoder::new(batch[..61].to_vec(), flate2::Compression::fast());
@@ -61,7 +62,7 @@ pub fn gzipped(batch: &[u8]) -> TestResult<Bytes> {
     Ok(batch.into())
 }
 
-/// Empties the only voter, and starts it with `backup` under its old cluster id.
+/// Wipes a single fixed voter, and restores it from `backup` under its old cluster id.
 pub fn restore(voter: &mut Voters, backup: &Path) -> TestResult {
     voter.stop(1)?;
     std::fs::remove_dir_all(voter.data_dir(1))?;

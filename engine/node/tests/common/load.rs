@@ -1,6 +1,9 @@
-//! Load from librdkafka producers, with a record kept of everything that was acknowledged.
+//! A steady load from librdkafka producers, which records every acknowledgement.
+//!
+//! Each value encodes its producer and a sequence number. After a fault, a test can therefore check
+//! that every acknowledged record is in the log at the acknowledged offset.
 
-use super::{Background, Record, TOPIC, client_config, pause, s, wait_for};
+use super::{Background, Record, TOPIC, WAIT_LIMIT, client_config, pause, wait_for};
 use rdkafka::ClientContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{DeliveryResult, Message};
@@ -10,18 +13,18 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Records that each producer sends in one step, and how long a step takes.
+/// The number of records that each producer sends per [`STEP`].
 const RECORDS_PER_STEP: u64 = 5;
 const STEP: Duration = Duration::from_millis(10);
-/// Bytes of a value, mostly filler.
+/// The size of each value, most of which is padding.
 const VALUE_BYTES: usize = 200;
 
-/// Names a record: which producer sent it, as its how-manieth.
+/// The identity of a record that a [`Load`] has sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RecordId {
-    /// From 0.
+    /// The zero-based index of the producer.
     pub producer: u32,
-    /// From 0.
+    /// The zero-based position of the record among those of its producer.
     pub sequence: u64,
 }
 
@@ -31,7 +34,7 @@ impl RecordId {
         format!("{:.<VALUE_BYTES$}", format!("load {producer} {sequence} "))
     }
 
-    /// The name of a record that a load sent; `None` for any other.
+    /// Parses the id from a record's value. Returns `None` if no [`Load`] sent the record.
     pub fn of(value: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(value).ok()?;
         let mut words = text.strip_prefix("load ")?.split(' ');
@@ -43,16 +46,16 @@ impl RecordId {
     }
 }
 
-/// An acknowledgement.
+/// The acknowledgement of one record.
 #[derive(Clone, Copy, Debug)]
 pub struct Acked {
-    /// Where the record is said to be.
+    /// The offset that the leader reported for the record.
     pub offset: i64,
-    /// Which one.
+    /// The record that was acknowledged.
     pub id: RecordId,
 }
 
-/// What delivery reports say, shared by all producers of a load.
+/// The delivery reports of all producers of a [`Load`].
 #[derive(Default)]
 struct Ledger {
     acked: Mutex<Vec<Acked>>,
@@ -95,38 +98,38 @@ pub struct Load {
     producers: Vec<Background<u64>>,
 }
 
-/// What came of a load.
+/// The outcome of a finished [`Load`].
 pub struct LoadReport {
     /// All acknowledgements.
     pub acked: Vec<Acked>,
-    /// Deliveries that librdkafka gave up.
+    /// The errors of the records that librdkafka failed to deliver.
     pub failed: Vec<String>,
-    /// How many records were handed to librdkafka.
+    /// The number of records that were passed to librdkafka.
     pub sent: u64,
 }
 
 impl Load {
-    /// Starts `producers` producers, each with its own connections, some 500 records a second each.
+    /// Starts producers that each have their own connections and send about 500 records per second.
     pub fn start(bootstrap: &str, producers: u32) -> Self {
         Self::start_with(TOPIC, bootstrap, producers, &[])
     }
 
-    /// The same, idempotent and compressed, for a log with another topic that Kafka's nodes share
-    /// and lead at times, when clients have to wait.
+    /// Starts idempotent, compressing producers for a quorum that includes Kafka's nodes. The
+    /// delivery timeout is long, because clients must wait while one of those nodes leads.
     pub fn start_on(topic: &'static str, bootstrap: &str, producers: u32) -> Self {
         let settings = [
             ("enable.idempotence", "true"),
             ("compression.type", "snappy"),
             ("linger.ms", "20"),
             ("message.timeout.ms", "600000"),
-            // A voter that stands still may be the one that is asked for a producer id.
+            // The request for a producer id may go to a suspended voter.
             ("socket.timeout.ms", "5000"),
         ];
         Self::start_with(topic, bootstrap, producers, &settings)
     }
 
-    /// The same with idempotent producers, and otherwise with what Java's producer has as its
-    /// defaults: five requests in flight, and as many retries as time allows.
+    /// Starts idempotent producers with the Java client's defaults: five requests in flight, and
+    /// retries until the delivery timeout.
     pub fn start_idempotent(bootstrap: &str, producers: u32) -> Self {
         let settings = [
             ("enable.idempotence", "true"),
@@ -151,12 +154,12 @@ impl Load {
         Self { ledger, producers }
     }
 
-    /// How many records are acknowledged by now.
+    /// Returns the number of records that have been acknowledged so far.
     pub fn acked_count(&self) -> u64 {
         self.ledger.count.load(Ordering::Acquire)
     }
 
-    /// Reads the greatest offset acknowledged so far, -1 for none.
+    /// Returns a closure that reads the highest acknowledged offset, or -1 if there is none.
     pub fn newest_acked(&self) -> impl Fn() -> i64 + Send + 'static {
         let ledger = Arc::clone(&self.ledger);
         move || match ledger.count.load(Ordering::Acquire) {
@@ -168,12 +171,12 @@ impl Load {
     /// Waits for `more` acknowledgements from now on.
     pub fn wait_for_acks(&self, more: u64) {
         let target = self.acked_count() + more;
-        wait_for(&format!("{more} more acknowledgements"), s(40), || {
+        wait_for(&format!("{more} more acknowledgements"), || {
             (self.acked_count() >= target).then_some(())
         });
     }
 
-    /// Sends no more, and waits until each record is acknowledged or given up.
+    /// Stops the producers, and waits until every record has been acknowledged or has failed.
     pub fn finish(self) -> LoadReport {
         self.producers.iter().for_each(Background::stop);
         let sent = self.producers.into_iter().map(Background::join).sum();
@@ -186,8 +189,7 @@ impl Load {
 }
 
 impl LoadReport {
-    /// # Panics
-    /// Unless each record sent was acknowledged, and is in `log` where its acknowledgement says.
+    /// Asserts that every record was acknowledged, and is in `log` at the acknowledged offset.
     pub fn assert_all_kept(&self, log: &[Record]) {
         assert!(
             self.failed.is_empty(),
@@ -203,9 +205,7 @@ impl LoadReport {
         self.assert_acked_kept(log);
     }
 
-    /// # Panics
-    /// Unless each producer's records are in `log` once each, all of them, and in the order in
-    /// which it sent them.
+    /// Asserts that `log` contains every record exactly once, in the order of its producer.
     pub fn assert_each_once(&self, log: &[Record]) {
         let mut next: HashMap<u32, u64> = HashMap::new();
         let values = log.iter().filter_map(|record| record.value.as_deref());
@@ -218,8 +218,7 @@ impl LoadReport {
         assert_eq!(found, self.sent, "records in the log and records sent");
     }
 
-    /// # Panics
-    /// Unless each acknowledged record is in `log` where its acknowledgement says.
+    /// Asserts that every acknowledged record is in `log` at the acknowledged offset.
     pub fn assert_acked_kept(&self, log: &[Record]) {
         let by_offset: HashMap<i64, &Record> =
             log.iter().map(|record| (record.offset, record)).collect();
@@ -250,7 +249,7 @@ fn new_producer(
         .expect("a producer")
 }
 
-/// Sends until `stop`, then waits for all reports. How many were sent.
+/// Sends records until `stop` is set, waits for their delivery reports, and returns their number.
 fn produce(producer: &BaseProducer<Reports>, topic: &str, number: u32, stop: &AtomicBool) -> u64 {
     let mut sent = 0;
     while !stop.load(Ordering::Acquire) {
@@ -264,7 +263,7 @@ fn produce(producer: &BaseProducer<Reports>, topic: &str, number: u32, stop: &At
         }
         producer.poll(STEP);
     }
-    producer.flush(s(65)).expect("all delivery reports");
+    producer.flush(WAIT_LIMIT).expect("all delivery reports");
     sent
 }
 

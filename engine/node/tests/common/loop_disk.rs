@@ -1,7 +1,7 @@
-//! Small file systems of the test's own, on loop devices: full, broken or with other sectors, and
-//! nobody else is hurt. Needs root.
+//! Small private file systems on loop devices, which a test can fill, freeze or break without
+//! affecting other tests. Creating them needs root.
 
-use super::{s, wait_for};
+use super::wait_for;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,17 +15,17 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// What the kind is called, and the arguments that make one without noise.
+    /// Returns the `mkfs` command for this file system, and its arguments.
     fn maker(self) -> (&'static str, &'static [&'static str]) {
         match self {
-            // Without blocks that only root may use, since the nodes are root's.
+            // Reserve no blocks for root, because the nodes run as root.
             Self::Ext4 => ("mkfs.ext4", &["-q", "-b", "4096", "-m", "0"]),
             Self::Xfs => ("mkfs.xfs", &["-q"]),
             Self::Btrfs => ("mkfs.btrfs", &["-q"]),
         }
     }
 
-    /// The smallest that its maker makes, and some room.
+    /// Returns an image size that is a little above the minimum for this file system.
     fn bytes(self) -> u64 {
         match self {
             Self::Ext4 => 96 << 20,
@@ -35,14 +35,14 @@ impl Kind {
     }
 }
 
-/// A file system on a loop device. Dropped, all of it goes.
+/// A file system on a loop device, which is unmounted and detached when dropped.
 pub struct LoopDisk {
     kind: Kind,
     device: String,
     at: PathBuf,
 }
 
-/// Runs a command and gives what it printed, or what it complained of.
+/// Runs a command. Returns its standard output on success, and its standard error on failure.
 pub fn succeeds(command: &mut Command) -> Result<String, String> {
     let output = command.output().map_err(|error| {
         let program = command.get_program().to_string_lossy();
@@ -55,17 +55,17 @@ pub fn succeeds(command: &mut Command) -> Result<String, String> {
 }
 
 impl LoopDisk {
-    /// Makes `name` in `dir`, with sectors of 512 bytes, and mounts it.
+    /// Creates a file system with 512-byte sectors and mounts it at `dir/name`.
     pub fn new(dir: &Path, name: &str, kind: Kind) -> Result<Self, String> {
         Self::with_sectors(dir, name, kind, 512)
     }
 
-    /// The same with room for the segments of `quorate dev`, which are of the default size.
+    /// Creates a file system that is large enough for the default-sized segments of `quorate dev`.
     pub fn for_dev(dir: &Path, name: &str, kind: Kind) -> Result<Self, String> {
         Self::make(dir, name, kind, 512, 640 << 20)
     }
 
-    /// The same with other sectors.
+    /// Creates a file system like [`Self::new`], with a custom sector size.
     pub fn with_sectors(
         dir: &Path,
         name: &str,
@@ -106,25 +106,25 @@ impl LoopDisk {
         succeeds(mount.arg(&self.device).arg(&self.at))
     }
 
-    /// Takes it out and puts it in again, after which it works as before.
+    /// Unmounts the file system and mounts it again, which clears an injected failure.
     pub fn mount_again(&self) {
         // The kernel closes the files of a ring a moment after the process has ended.
-        wait_for("a file system that is not used", s(20), || {
+        wait_for("a file system that is not used", || {
             succeeds(Command::new("umount").arg(&self.at)).ok()
         });
         self.mount().expect("a file system to mount");
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     pub fn at(&self) -> &Path {
         &self.at
     }
 
-    /// A new directory on it in which a node may keep its data, whatever the file system.
+    /// Creates a directory on this file system that a node accepts as its data directory.
     pub fn data_dir(&self) -> PathBuf {
         let dir = self.at.join("data");
         fs::create_dir(&dir).expect("a data directory");
-        // As the documentation asks for on btrfs; others do not know the attribute.
+        // btrfs needs copy-on-write disabled. Other file systems reject the attribute.
         let _ = Command::new("chattr").arg("+C").arg(&dir).output();
         dir
     }
@@ -133,7 +133,7 @@ impl LoopDisk {
         self.at.join("ballast")
     }
 
-    /// Takes all room but about `left` bytes.
+    /// Fills the file system until about `left` bytes remain free.
     pub fn fill(&self, left: u64) {
         let file = File::options()
             .create(true)
@@ -156,30 +156,30 @@ impl LoopDisk {
         file.sync_all().expect("a flush");
     }
 
-    /// Gives the room back that [`Self::fill`] took.
+    /// Frees the space that [`Self::fill`] has allocated.
     pub fn make_room(&self) {
         fs::remove_file(self.ballast()).expect("a file to remove");
     }
 
-    /// ext4: an error of the file system's own, after which it takes no writes.
+    /// Triggers an ext4 error, which makes the file system read-only.
     pub fn become_read_only(&self) {
         let device = self.device.trim_start_matches("/dev/");
         let trigger = format!("/sys/fs/ext4/{device}/trigger_fs_error");
         fs::write(trigger, "1").expect("a trigger");
     }
 
-    /// Every write waits as long as the value lives. No process that waits for one can be killed.
+    /// Blocks all writes until the guard is dropped. A blocked process cannot be killed.
     pub fn freeze(&self) -> Frozen<'_> {
         succeeds(Command::new("fsfreeze").arg("--freeze").arg(&self.at)).expect("a frozen disk");
         Frozen(&self.at)
     }
 
-    /// Whether [`Self::break_down`] has its tool, which is in the package xfsprogs.
+    /// Checks that `xfs_io` from xfsprogs is installed, which [`Self::break_down`] needs.
     pub fn can_break_down() -> Result<(), String> {
         succeeds(Command::new("xfs_io").arg("-V")).map(|_| ())
     }
 
-    /// Every operation fails from now on, as if the device were gone.
+    /// Shuts the file system down, so that every operation fails as if the device had disappeared.
     pub fn break_down(&self) {
         let mut shutdown = Command::new("xfs_io");
         shutdown.args(["-x", "-c", "shutdown"]).arg(&self.at);
@@ -187,14 +187,14 @@ impl LoopDisk {
     }
 }
 
-/// Makes the file longer by `bytes` that have room.
+/// Extends `file` by `bytes` of allocated space.
 fn allocate(file: &File, bytes: u64) -> Result<(), rustix::io::Errno> {
     let end = file.metadata().expect("an open file").len();
     let flags = rustix::fs::FallocateFlags::empty();
     rustix::fs::fallocate(file, flags, end, bytes)
 }
 
-/// See [`LoopDisk::freeze`].
+/// A guard that thaws a frozen file system when it is dropped.
 pub struct Frozen<'a>(&'a Path);
 
 impl Drop for Frozen<'_> {
@@ -205,7 +205,7 @@ impl Drop for Frozen<'_> {
 
 impl Drop for LoopDisk {
     fn drop(&mut self) {
-        // Lazily: the kernel closes the files of a ring a moment after the process has ended.
+        // Unmount lazily, because the kernel closes a ring's files shortly after its process exits.
         let _ = Command::new("umount").arg("--lazy").arg(&self.at).output();
         let _ = Command::new("losetup")
             .args(["--detach", &self.device])

@@ -1,9 +1,13 @@
-//! What the tests with real processes share: Kafka clients, a raw client that sees what librdkafka
-//! hides, and the segment files read without the program's own code. The quorums are those of
-//! `quorate_testbed`.
+//! Helpers for the tests that run the `quorate` binary.
 //!
-//! Nothing here sleeps in the hope that something has happened by then: each wait has a condition,
-//! a deadline and a name.
+//! Nodes run in a `quorate_testbed::Cluster`. Most tests create one with [`voters()`] or
+//! [`fault_voters`]. [`Started`] passes the flags of `quorate start` directly, and [`Dev`] runs
+//! `quorate dev`.
+//!
+//! To check results independently of the code under test, this module offers librdkafka clients, a
+//! hand-written [`RawClient`] and a reader for segment files.
+//!
+//! Tests wait for events with [`wait_for`], and sleep only where elapsed time is their input.
 #![allow(dead_code, unused_imports)] // each test file uses its own part of this
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -45,15 +49,19 @@ pub use log_files::{assert_same_logs, committed_bytes, copy_files, is_cut};
 pub use loop_disk::{Kind, LoopDisk, succeeds};
 pub use mounted::Mounted;
 pub use probe::Probe;
+pub use quorate_testbed::{FailureDetection, WAIT_LIMIT, poll_until, wait_for};
 pub use raw::{EpochEnd, PROBE_VALUE, ProducerId, RawClient, batch, numbered_batch, sign};
 pub use seccomp::{Filter, IO_URING, limit_file_size, limit_locked_memory};
 pub use secured::{PASSWORD, Secured, USER, Way};
-pub use server::{REFUSAL_LIMIT, assert_refused, contents, format, server, server_command};
+pub use server::{
+    REFUSAL_LIMIT, assert_refused, contents, format, run_to_exit, server, server_command,
+};
 pub use skip::{missing, skip};
 pub use started::Started;
 pub use typed::{call, commit_offset, committed_offset};
 pub use voters::{
-    kill_while_alone, stop_and_compare, voter, voter_list, voters, wait_for_log, write_program,
+    FIRST_OFFSET, cluster, fault_voters, fixed_voter, fixed_voters, kill_while_alone,
+    stop_and_compare, voter, voter_list, voters, write_program,
 };
 pub use watch::{Follower, Watermarks};
 
@@ -62,13 +70,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Name of the log's topic; it has the one partition 0.
+/// The name of the log's topic, whose only partition is 0.
 pub const TOPIC: &str = "__cluster_metadata";
 
-/// What a test returns. `?` ends the test with a panic that names the line and the error.
+/// The result of a test. Applying `?` to an error panics with the error and the source line.
 pub type TestResult<T = ()> = Result<T, TestError>;
 
-/// There is none: to make one is to panic.
+/// An uninhabited error type. Converting any error into it panics at the caller's location.
 #[derive(Debug)]
 pub enum TestError {}
 
@@ -87,40 +95,34 @@ pub struct Deadline {
 }
 
 impl Deadline {
-    /// `limit` from now.
+    /// Creates a deadline that expires after `limit`.
     pub fn after(limit: Duration) -> Self {
         let end = Instant::now() + limit;
         Self { end, limit }
     }
 
-    /// Whether there is time left.
+    /// Returns whether the deadline is still in the future.
     pub fn is_ahead(self) -> bool {
         Instant::now() < self.end
     }
 
-    /// # Panics
-    /// When the time is up, with `what` as the reason.
+    /// Panics with the description `what` if the deadline has expired.
     pub fn check(self, what: &str) {
         assert!(self.is_ahead(), "after {:?} still not: {what}", self.limit);
     }
 }
 
-/// Asks `poll` every few milliseconds until it has something.
-///
-/// # Panics
-/// After `limit`, naming `what` did not come about.
-pub fn wait_for<T>(what: &str, limit: Duration, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Deadline::after(limit);
-    loop {
-        if let Some(found) = poll() {
-            return found;
-        }
-        deadline.check(what);
-        pause(Duration::from_millis(5));
+/// Waits like [`wait_for`], in a test whose claim is that the event happens before a timeout could
+/// cause it. Choose `limit` well below that timeout, and well above any stall of the machine.
+#[track_caller]
+pub fn wait_within<T>(what: &str, limit: Duration, poll: impl FnMut() -> Option<T>) -> T {
+    match poll_until(limit, poll) {
+        Some(found) => found,
+        None => panic!("timed out after {limit:?} while waiting for: {what}"),
     }
 }
 
-/// Lets the others run for a moment; at most the grain of a poll or the pace of a load.
+/// Sleeps for at most 50 ms, to pace a load or to time a fault.
 pub fn pause(length: Duration) {
     assert!(
         length <= Duration::from_millis(50),
@@ -129,18 +131,18 @@ pub fn pause(length: Duration) {
     thread::sleep(length);
 }
 
-/// A directory of its own on the file system that holds the build. `/tmp` may be in memory.
+/// Creates a temporary directory in the build directory, because `/tmp` may be a tmpfs.
 pub fn scratch_dir() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary directory")
 }
 
-/// Seconds, as most limits are given.
+/// Returns a duration of `seconds`.
 pub const fn s(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Whether tests also assert latencies. `LATENCY=1` asks for it, in a release build on an idle
-/// machine. Otherwise the times say more about the build and the machine than about the node.
+/// Returns whether `LATENCY` is set, which enables assertions about latency. They are only
+/// meaningful in a release build on an idle machine.
 pub fn checks_latency() -> bool {
     std::env::var_os("LATENCY").is_some()
 }

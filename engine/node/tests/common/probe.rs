@@ -1,24 +1,24 @@
-//! A well-meant client that goes on while others misbehave, and how long its requests took.
+//! A well-behaved client that measures its latency while other clients misbehave.
 
-use super::{Background, Deadline, PROBE_VALUE, RawClient, batch, pause};
+use super::{Background, PROBE_VALUE, RawClient, batch, pause, wait_for};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Gap between two requests: it measures, it does not load.
+/// The pause between two requests, which keeps the probe's own load low.
 const GAP: Duration = Duration::from_millis(2);
 
-/// Fewer answers say nothing of the slowest of a hundred.
+/// The minimum number of responses from which a percentile is computed.
 const RESPONSES_MIN: usize = 20;
 
-/// Appends one record after the other through one node, acks=all.
+/// A background client that appends one record at a time with `acks=all`, and times each request.
 pub struct Probe {
     taken: Arc<Mutex<Vec<(Instant, Duration)>>>,
     thread: Background<()>,
 }
 
 impl Probe {
-    /// Starts; `address` must be the leader's and stay it.
+    /// Starts a probe against the node at `address`, which must remain the leader.
     pub fn start(address: &str) -> Self {
         let taken = Arc::new(Mutex::new(Vec::new()));
         let (out, address) = (Arc::clone(&taken), address.to_owned());
@@ -36,25 +36,18 @@ impl Probe {
         Self { taken, thread }
     }
 
-    /// The 99th percentile of the requests begun while `during` ran.
+    /// Returns the 99th percentile latency of the requests that were sent while `during` ran.
     ///
-    /// All of the time, if there were too few to speak of one: the machine stood still then.
+    /// If there were too few requests, the probe has stalled, and the result is the whole duration.
     pub fn p99_during(&self, during: impl FnOnce()) -> Duration {
         let start = Instant::now();
         during();
         let end = Instant::now();
-        // Those begun before the end get their responses soon after it.
-        let deadline = Deadline::after(Duration::from_secs(10));
-        while self
-            .taken
-            .lock()
-            .expect("no panic")
-            .last()
-            .is_none_or(|(at, _)| *at < end)
-        {
-            deadline.check("the next answer for a well-meant client");
-            pause(Duration::from_millis(1));
-        }
+        // Requests are sequential, so a later response proves that the earlier ones are recorded.
+        wait_for("the probe's next response", || {
+            let (sent, _) = *self.taken.lock().expect("no panic").last()?;
+            (sent >= end).then_some(())
+        });
         let taken = self.taken.lock().expect("no panic");
         let within = taken.iter().filter(|(at, _)| (start..end).contains(at));
         let mut times: Vec<Duration> = within.map(|(_, took)| *took).collect();
@@ -65,7 +58,7 @@ impl Probe {
         times[(times.len() * 99 / 100).min(times.len() - 1)]
     }
 
-    /// Stops. The worst of all.
+    /// Stops the probe and returns the highest latency that it has measured.
     pub fn finish(self) -> Duration {
         self.thread.stop();
         self.thread.join();

@@ -1,9 +1,9 @@
-//! A client of a few lines, over a plain socket: each response of a node is seen as it came, with
-//! no retry and no metadata in between. For measuring, and for what librdkafka would hide.
+//! A minimal Kafka client without retries or metadata requests. It exposes the responses that
+//! librdkafka would hide.
 //!
-//! Requests are written out by hand from Kafka's protocol tables (Produce 3, Fetch 4 and 12,
-//! OffsetForLeaderEpoch 2: most without tagged fields), so that a fault in the program's own
-//! codecs can't cancel itself out.
+//! Requests are encoded by hand from Kafka's protocol tables, so that a bug in Quorate's codecs
+//! cannot cancel itself out. Methods return an error if the socket fails or times out, or if they
+//! detect a malformed response.
 
 use super::TOPIC;
 use std::io::{self, Read, Write};
@@ -15,50 +15,50 @@ const FETCH: i16 = 1;
 const INIT_PRODUCER_ID: i16 = 22;
 const OFFSET_FOR_LEADER_EPOCH: i16 = 23;
 
-/// The value in records of [`RawClient::produce`]; other readers pass over it.
+/// The value that marks a probe's records, so that readers can skip them.
 pub const PROBE_VALUE: &[u8] = b"probe";
 
-/// What a node answered to a Produce.
+/// The result of a Produce request for one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Produced {
     /// Kafka's error code, 0 for success.
     pub error: i16,
-    /// Offset of the record, -1 without success.
+    /// The base offset of the batch, or -1 on failure.
     pub offset: i64,
 }
 
-/// What a node answered to a Fetch; the records are not looked at.
+/// The result of a Fetch request, without its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fetched {
     /// Kafka's error code, 0 for success.
     pub error: i16,
-    /// First offset not yet committed, -1 without success.
+    /// The first uncommitted offset, or -1 on failure.
     pub high_watermark: i64,
 }
 
-/// What a node answered to an InitProducerId.
+/// The result of an InitProducerId request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerId {
     /// Kafka's error code, 0 for success.
     pub error: i16,
-    /// The id, -1 without success.
+    /// The producer id, or -1 on failure.
     pub id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub epoch: i16,
 }
 
-/// What a node answered to an OffsetForLeaderEpoch.
+/// The result of an OffsetForLeaderEpoch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
     /// Kafka's error code, 0 for success.
     pub error: i16,
-    /// The largest epoch not above the one asked for, -1 for none.
+    /// The highest epoch that does not exceed the requested one, or -1 if there is none.
     pub epoch: i32,
-    /// Where it ended, -1 for none.
+    /// The end offset of the returned epoch, or -1 if there is none.
     pub end: i64,
 }
 
-/// One connection, requests and answers in order.
+/// A blocking connection to one node, which receives responses in request order.
 pub struct RawClient {
     stream: TcpStream,
     topic: &'static str,
@@ -67,18 +67,13 @@ pub struct RawClient {
 }
 
 impl RawClient {
-    /// Connects to a client listener. No response within 5 s is an error of the read.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Connects to a client listener. Reads time out after 5 s, so that a fault test can move on
+    /// from a stalled node.
     pub fn connect(address: &str) -> io::Result<Self> {
         Self::connect_for(TOPIC, address)
     }
 
-    /// The same for a log whose topic has another name.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Connects like [`Self::connect`], to a log with a custom topic name.
     pub fn connect_for(topic: &'static str, address: &str) -> io::Result<Self> {
         let address = address.parse().map_err(io::Error::other)?;
         let stream = TcpStream::connect_timeout(&address, Duration::from_secs(1))?;
@@ -92,35 +87,23 @@ impl RawClient {
         })
     }
 
-    /// Sets how long to wait for a response.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Sets the timeout for reading a response.
     pub fn wait_for_responses(&self, limit: Duration) -> io::Result<()> {
         self.stream.set_read_timeout(Some(limit))
     }
 
-    /// Appends `batch` with acks=all and waits for the response.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Appends `batch` with `acks=all` and waits for the response.
     pub fn produce(&mut self, batch: &[u8]) -> io::Result<Produced> {
         self.send_produce(batch)?;
         self.receive_produce()
     }
 
-    /// Sends `batch` without waiting.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Sends `batch` with `acks=all`, without waiting for the response.
     pub fn send_produce(&mut self, batch: &[u8]) -> io::Result<()> {
         self.send_produce_with(-1, batch)
     }
 
-    /// The same with `acks` of its own: -1 for all, 1 for the leader alone, 0 for no response.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Sends `batch` without waiting. `acks` is -1 for all, 1 for the leader, or 0 for no response.
     pub fn send_produce_with(&mut self, acks: i16, batch: &[u8]) -> io::Result<()> {
         let mut body = Vec::new();
         put_i16(&mut body, -1); // transactional id: none
@@ -132,10 +115,7 @@ impl RawClient {
         self.send(PRODUCE, 4, &body)
     }
 
-    /// Sends several batches in one request, as so many entries of the one partition.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Sends several batches in one Produce request, each as a separate entry for partition 0.
     pub fn send_produce_all(&mut self, batches: &[Vec<u8>]) -> io::Result<()> {
         let mut body = Vec::new();
         put_i16(&mut body, -1); // transactional id: none
@@ -152,10 +132,7 @@ impl RawClient {
         self.send(PRODUCE, 4, &body)
     }
 
-    /// What became of each batch of the oldest Produce not answered yet.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Reads the next Produce response and returns the result of each batch.
     pub fn receive_produce_all(&mut self) -> io::Result<Vec<Produced>> {
         let frame = self.receive()?;
         let mut answer = Fields(&frame);
@@ -170,10 +147,7 @@ impl RawClient {
         (0..count).map(one).collect()
     }
 
-    /// The response to the oldest Produce not answered yet.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Reads the next Produce response, which must cover a single batch.
     pub fn receive_produce(&mut self) -> io::Result<Produced> {
         let frame = self.receive()?;
         let mut answer = Fields::of_one_topic(&frame)?;
@@ -183,10 +157,7 @@ impl RawClient {
         })
     }
 
-    /// Asks for a producer id: Kafka's error code, the id and its epoch.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Requests a producer id.
     pub fn init_producer_id(&mut self, transactional_id: Option<&str>) -> io::Result<ProducerId> {
         let mut body = Vec::new();
         match transactional_id {
@@ -205,10 +176,7 @@ impl RawClient {
         })
     }
 
-    /// Asks for one committed batch from `offset` on, waiting at most `max_wait_ms` for it.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Fetches one committed batch at `offset`. The node waits up to `max_wait_ms` for it.
     pub fn fetch(&mut self, offset: i64, max_wait_ms: i32) -> io::Result<Fetched> {
         let mut body = Vec::new();
         put_i32(&mut body, -1); // replica id: a consumer
@@ -229,11 +197,8 @@ impl RawClient {
         })
     }
 
-    /// Sends a Fetch of version 12 to a node that refuses it. Returns the error code, and the count
-    /// of the partition's tagged fields.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Sends a Fetch of version 12 to a node that rejects it. Returns the error code and the number
+    /// of tagged fields in the partition's response.
     pub fn refused_fetch_12(&mut self) -> io::Result<(i16, u8)> {
         let mut body = vec![0]; // tagged fields of the header
         put_i32(&mut body, -1); // replica id: a consumer
@@ -256,10 +221,7 @@ impl RawClient {
         ))
     }
 
-    /// Asks where `epoch` ended, as one who takes `current` for the leader's epoch.
-    ///
-    /// # Errors
-    /// As the socket has them, and for a response that is none.
+    /// Requests the end offset of `epoch`, with `current` as the expected leader epoch.
     pub fn epoch_end(&mut self, current: i32, epoch: i32) -> io::Result<EpochEnd> {
         let mut body = Vec::new();
         self.put_topic(&mut body);
@@ -267,7 +229,8 @@ impl RawClient {
         put_i32(&mut body, epoch);
         self.send(OFFSET_FOR_LEADER_EPOCH, 2, &body)?;
         let frame = self.receive()?;
-        // Here the error stands before the partition: throttle time, a topic's name, one partition.
+        // In this response the error code precedes the partition index. Skip the throttle time, the
+        // topic and the partition count.
         let partition = 4 + 4 + 2 + self.topic.len() + 4;
         let mut answer = Fields(frame.get(partition..).unwrap_or_default());
         let error = answer.i16()?;
@@ -279,14 +242,12 @@ impl RawClient {
         })
     }
 
-    /// Whether no byte of a response comes for so long.
-    ///
-    /// # Errors
-    /// As the socket has them.
+    /// Returns whether the node sends nothing for the duration `length`.
     pub fn is_silent_for(&mut self, length: Duration) -> io::Result<bool> {
+        let previous = self.stream.read_timeout()?;
         self.stream.set_read_timeout(Some(length))?;
         let peeked = self.stream.peek(&mut [0]);
-        self.stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+        self.stream.set_read_timeout(previous)?;
         match peeked {
             Ok(_) => Ok(false),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
@@ -294,7 +255,7 @@ impl RawClient {
         }
     }
 
-    /// One topic with one partition, 0; the partition's other fields follow.
+    /// Encodes a topic array up to the index of partition 0. The caller adds the remaining fields.
     fn put_topic(&self, out: &mut Vec<u8>) {
         put_i32(out, 1);
         put_string(out, self.topic);
@@ -315,7 +276,7 @@ impl RawClient {
         self.stream.write_all(&frame)
     }
 
-    /// The next response, without length and correlation id.
+    /// Reads the next response, and strips its length and correlation id.
     fn receive(&mut self) -> io::Result<Vec<u8>> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
@@ -343,11 +304,11 @@ fn put_string(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
-/// Reads big-endian fields from the front.
+/// A cursor that reads big-endian fields.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// The fields of the only partition of the only topic.
+    /// Creates a cursor at the fields of a response's only partition.
     fn of_one_topic(frame: &'a [u8]) -> io::Result<Self> {
         let mut fields = Fields(frame);
         let topics = fields.i32()?;
@@ -386,12 +347,12 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A record batch (magic 2) with one record: no key, no header, `value`.
+/// Encodes a batch (magic 2) with a single record that has no key and no headers.
 pub fn batch(value: &[u8]) -> Vec<u8> {
     numbered_batch(value, -1, -1, -1)
 }
 
-/// The same from an idempotent producer.
+/// Encodes a single-record batch with the id, epoch and sequence number of an idempotent producer.
 pub fn numbered_batch(value: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8> {
     let mut record = vec![0, 0, 0]; // attributes, timestamp delta, offset delta
     put_varint(&mut record, -1); // no key
@@ -421,7 +382,7 @@ pub fn numbered_batch(value: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u
     batch
 }
 
-/// Zigzag, then seven bits a byte.
+/// Appends `value` as a zigzag varint.
 pub fn put_varint(out: &mut Vec<u8>, value: i32) {
     let mut rest = ((value << 1) ^ (value >> 31)) as u32;
     while rest >= 0x80 {
@@ -431,7 +392,7 @@ pub fn put_varint(out: &mut Vec<u8>, value: i32) {
     out.push(rest as u8);
 }
 
-/// Gives a batch that was changed the length and CRC that belong to it.
+/// Recomputes the length and the CRC of a modified batch.
 pub fn sign(batch: &mut [u8]) {
     let length = (batch.len() as i32 - 12).to_be_bytes();
     batch[8..12].copy_from_slice(&length);
@@ -439,7 +400,7 @@ pub fn sign(batch: &mut [u8]) {
     batch[17..21].copy_from_slice(&crc);
 }
 
-/// CRC-32C (Castagnoli), bit by bit.
+/// Computes the CRC-32C (Castagnoli) of `bytes`, one bit at a time.
 fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0_u32, |crc, byte| {
         (0..8).fold(crc ^ u32::from(*byte), |crc, _| {

@@ -1,6 +1,9 @@
-//! Voters with encrypted listeners beside a plain one, which the harness uses.
+//! Voters with TLS and SASL listeners, plus a plaintext listener for the harness.
+//!
+//! They are always fixed voters that run `quorate format` and `quorate server`, because their users
+//! and ACL rules start out in files.
 
-use super::{Door, QUORATE, TestResult, run, s, scratch_dir, voters};
+use super::{Door, FailureDetection, QUORATE, TestResult, WAIT_LIMIT, run, scratch_dir, voters};
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Voters, VotersBuilder};
 use std::fs;
@@ -8,21 +11,21 @@ use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// The user of all clients, and its password.
+/// The user name with which all clients authenticate.
 pub const USER: &str = "alice";
 pub const PASSWORD: &str = "alice's secret";
 
-/// How a client gets in.
+/// A client's authentication method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// By a login with this mechanism, over TLS.
+    /// SASL over TLS, with the given mechanism.
     Login(&'static str),
-    /// By a certificate.
+    /// Mutual TLS with a client certificate.
     Certificate,
 }
 
 impl Way {
-    /// The listener for it.
+    /// Returns the name of the listener that accepts this authentication method.
     pub fn listener(self) -> &'static str {
         match self {
             Self::Login(_) => "SECURE",
@@ -31,13 +34,13 @@ impl Way {
     }
 }
 
-/// The voters, and the files of their clients.
+/// A secured quorum, together with the certificates and settings files of its clients.
 pub struct Secured {
     pub voters: Voters,
     dir: TempDir,
 }
 
-/// What all nodes have. The harness comes without a name.
+/// The security settings of every node. The harness connects as the anonymous super user.
 const SETTINGS: &str = "\
 listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:SSL,SECURE:SASL_SSL,MUTUAL:SSL
 listener.name.controller.ssl.client.auth=required
@@ -49,19 +52,26 @@ super.users=User:localhost;User:ANONYMOUS
 ";
 
 impl Secured {
-    /// Starts so many voters. The user may use the topic and describe the quorum.
+    /// Starts `count` secured voters. [`USER`] may use the topic and describe the quorum.
     pub fn start(count: u16) -> TestResult<Self> {
         Self::of(voters(count))
     }
 
-    /// Starts these.
+    /// Starts `count` secured voters that keep their users and ACL rules in the log.
+    pub fn switched(count: u16) -> TestResult<Self> {
+        let secured = Self::of(voters(count).detection(FailureDetection::Fixed))?;
+        secured.switch();
+        Ok(secured)
+    }
+
+    /// Adds the security settings to `voters` and starts them.
     pub fn of(voters: VotersBuilder) -> TestResult<Self> {
         let mut secured = Self::format(voters)?;
         secured.voters.start_all()?;
         Ok(secured)
     }
 
-    /// Sets these up, and starts none.
+    /// Adds the security settings to `voters` and formats their directories, without starting them.
     pub fn format(voters: VotersBuilder) -> TestResult<Self> {
         let dir = scratch_dir();
         let file = |name: &str| dir.path().join(name);
@@ -75,17 +85,21 @@ impl Secured {
             "--dir",
         ]);
         certs.arg(dir.path());
-        run(certs, "", s(20)).expect_success();
+        run(certs, "", WAIT_LIMIT).expect_success();
         let mut add = Command::new(QUORATE);
         add.args(["user", "add", USER, "--file"])
             .arg(file("users.txt"));
-        run(add, &format!("{PASSWORD}\n"), s(20)).expect_success();
+        run(add, &format!("{PASSWORD}\n"), WAIT_LIMIT).expect_success();
         let stores = format!(
             "ssl.keystore.location={}\nssl.truststore.location={}",
             file("localhost.pem").display(),
             file("ca.pem").display()
         );
-        let mut voters = voters.setting(SETTINGS).setting(stores).format()?;
+        let mut voters = voters
+            .formatted()
+            .setting(SETTINGS)
+            .setting(stores)
+            .format()?;
         for id in voters.ids().collect::<Vec<_>>() {
             let listener = |name| format!("{name}://{}", voters.listener(id, name));
             let free = |name, number| format!("{name}://127.0.0.1:{}", voters.free_port(number));
@@ -103,7 +117,10 @@ impl Secured {
         Ok(Self { voters, dir })
     }
 
-    /// Moves the users and rules into the log.
+    /// Moves the users and ACL rules from their files into the log.
+    ///
+    /// A new leader first waits for observers for longer than a fetch timeout, so failure detection
+    /// must not be off.
     pub fn switch(&self) {
         let mut switch = Command::new(QUORATE);
         switch.args([
@@ -112,15 +129,15 @@ impl Secured {
             "--bootstrap-server",
             &self.voters.bootstrap(),
         ]);
-        run(switch, "", s(60)).expect_success();
+        run(switch, "", WAIT_LIMIT).expect_success();
     }
 
-    /// A file that `quorate certs` made, or one beside it.
+    /// Returns the path of a file in the directory that holds the certificates.
     pub fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
-    /// Where clients that come this way find the voters.
+    /// Returns the bootstrap servers for clients with the given authentication method.
     pub fn bootstrap(&self, way: Way) -> String {
         let addresses = self
             .voters
@@ -129,7 +146,7 @@ impl Secured {
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    /// The listener of the first voter for clients with a certificate.
+    /// Returns the mutual TLS listener of voter 1, with the client settings for it.
     pub fn door(&self) -> TestResult<Door> {
         Ok(Door {
             address: self.voters.listener(1, Way::Certificate.listener()),
@@ -137,7 +154,7 @@ impl Secured {
         })
     }
 
-    /// The settings of a client, as Kafka's clients take them.
+    /// Returns a client's security settings in Kafka's properties format.
     pub fn settings(&self, way: Way) -> String {
         let ca = self.file("ca.pem");
         let trust = format!(
@@ -165,14 +182,14 @@ impl Secured {
             }
     }
 
-    /// A file with these settings.
+    /// Writes [`Self::settings`] to a file and returns its path.
     pub fn settings_file(&self, way: Way) -> TestResult<PathBuf> {
         let path = self.file(&format!("{way:?}.properties").replace(['(', ')', '"'], "-"));
         fs::write(&path, self.settings(way))?;
         Ok(path)
     }
 
-    /// The same for the programs of `tests/interop`.
+    /// Returns the security settings as environment variables for the clients in `tests/interop`.
     pub fn environment(&self, way: Way) -> TestResult<Vec<(&'static str, String)>> {
         let path = |name: &str| self.file(name).display().to_string();
         let settings = self.settings_file(way)?.display().to_string();
@@ -190,12 +207,12 @@ impl Secured {
         Ok(all)
     }
 
-    /// The same for the client library.
+    /// Returns the security settings for `quorate_client`.
     pub fn security(&self, way: Way) -> TestResult<ClientSecurity> {
         Ok(ClientSecurity::from_file(&self.settings_file(way)?)?)
     }
 
-    /// A command of a client that comes this way.
+    /// Builds a `quorate` client command that uses the given authentication method.
     pub fn client(&self, way: Way, arguments: &[&str]) -> TestResult<Command> {
         let mut command = Command::new(QUORATE);
         command

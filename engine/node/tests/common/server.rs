@@ -1,16 +1,16 @@
-//! `quorate format` and `quorate server`, run to their end: for nodes that must not start.
+//! Helpers that run `quorate format`, and that check nodes which must refuse to start.
 
-use super::{Finished, QUORATE, run, s};
+use super::{Finished, QUORATE, WAIT_LIMIT, run};
+use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// A refusal takes no longer.
-pub const REFUSAL_LIMIT: Duration = s(10);
+/// The time limit for a command that must refuse to run.
+pub const REFUSAL_LIMIT: Duration = WAIT_LIMIT;
 
-/// # Panics
-/// Unless the command failed with exit code 1 and one line, which has all of `words`.
+/// Asserts that a command exited with code 1 and a single error line that contains all of `words`.
 pub fn assert_refused(finished: &Finished, words: &[&str]) {
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
     let told: Vec<&str> = finished
@@ -30,27 +30,32 @@ pub fn assert_refused(finished: &Finished, words: &[&str]) {
     assert_eq!(finished.stdout, "");
 }
 
-/// Runs `quorate format`, without the two seconds in which it tries out flush methods.
+/// Runs `quorate format` with a fixed flush method, which skips its two-second disk benchmark.
 pub fn format(config: &Path, more: &[&str]) -> Finished {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--flush-method", "parallel", "--config"]);
     command.arg(config).args(more);
-    run(command, "", REFUSAL_LIMIT)
+    run(command, "", WAIT_LIMIT)
 }
 
-/// `quorate server`, to be run.
+/// Builds the `quorate server` command for a configuration file.
 pub fn server_command(config: &Path) -> Command {
     let mut command = Command::new(QUORATE);
     command.args(["server", "--config"]).arg(config);
     command
 }
 
-/// Runs `quorate server`, which must end by itself.
+/// Runs `quorate server`, which must exit by itself.
 pub fn server(config: &Path) -> Finished {
-    run(server_command(config), "", REFUSAL_LIMIT)
+    run(server_command(config), "", WAIT_LIMIT)
 }
 
-/// Names and contents of all files in a directory of a node that does not run.
+/// Runs the usual command of a node, which must exit by itself.
+pub fn run_to_exit(voters: &Voters, id: i32) -> Finished {
+    run(voters.node_command(id), "", WAIT_LIMIT)
+}
+
+/// Returns the paths and contents of all files below `dir`. The node must not be running.
 pub fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).expect("a directory") {

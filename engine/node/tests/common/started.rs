@@ -1,88 +1,83 @@
-//! Nodes of `quorate start`, with the ids 1, 2, 3 and so on.
+//! Nodes that run `quorate start` with command-line flags, for tests of those flags and of
+//! bootstrap. Node ids start at 1, and all timeouts have their defaults.
 
-use super::{Finished, QUORATE, REFUSAL_LIMIT, Running, TestResult, run, s, scratch_dir, wait_for};
-use quorate_testbed::{MachineLock, PortBlock, needs_any_file_system};
+use super::{Finished, QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, run};
+use quorate_testbed::{
+    Cluster, SKIP_BOOTSTRAP_WAIT, has_finished_bootstrap, needs_any_file_system,
+};
 use rustix::process::Signal;
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fmt::Display;
+use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// Their directories, ports and processes. Dropping it kills them.
+/// A [`Cluster`] whose nodes are configured with command-line flags. Dropping it kills them.
 pub struct Started {
     /// The value of `--voters`.
     pub voters: String,
-    /// Each command has the key for all file systems.
+    /// Whether each command sets `log.dirs.any.file.system`.
     pub takes_any_file_system: bool,
-    running: BTreeMap<u16, Child>,
-    root: TempDir,
-    ports: PortBlock,
-    _machine: Option<MachineLock>,
+    cluster: Cluster,
+    /// The parent of the data directories, if they are outside the cluster's directory.
+    data_root: Option<TempDir>,
 }
 
 impl Started {
-    /// Prepares this number of first voters, and starts none.
+    /// Prepares a quorum with this number of initial voters, without starting any node.
     pub fn new(voters: u16) -> TestResult<Self> {
-        Self::in_dir(voters, scratch_dir())
-    }
-
-    /// The same with the data in `root`.
-    pub fn in_dir(voters: u16, root: TempDir) -> TestResult<Self> {
-        let mut nodes = Self::with(Some(MachineLock::acquire()?), root)?;
+        let cluster = cluster()?;
+        let mut nodes = Self {
+            voters: String::new(),
+            takes_any_file_system: needs_any_file_system(cluster.directory()),
+            cluster,
+            data_root: None,
+        };
         nodes.voters = nodes.list(&Vec::from_iter(1..=voters));
         Ok(nodes)
     }
 
-    /// For a test that holds a share of the machine already, and gives each node its command.
-    pub fn beside_others() -> TestResult<Self> {
-        Self::with(None, scratch_dir())
+    /// Prepares a quorum like [`Self::new`], with the data directories below `root`.
+    pub fn in_dir(voters: u16, root: TempDir) -> TestResult<Self> {
+        let mut nodes = Self::new(voters)?;
+        nodes.takes_any_file_system = needs_any_file_system(root.path());
+        nodes.data_root = Some(root);
+        Ok(nodes)
     }
 
-    fn with(machine: Option<MachineLock>, root: TempDir) -> TestResult<Self> {
-        Ok(Self {
-            voters: String::new(),
-            takes_any_file_system: needs_any_file_system(root.path()),
-            running: BTreeMap::new(),
-            root,
-            ports: PortBlock::acquire()?,
-            _machine: machine,
-        })
-    }
-
-    /// These nodes as `--voters` takes them.
+    /// Formats the ids and addresses of these nodes as a value for `--voters`.
     pub fn list(&self, ids: &[u16]) -> String {
         Vec::from_iter(ids.iter().map(|id| format!("{id}@{}", self.peer(*id)))).join(",")
     }
 
     pub fn client(&self, id: u16) -> String {
-        format!("127.0.0.1:{}", self.ports.base() + id)
+        format!("127.0.0.1:{}", self.cluster.base_port() + id)
     }
 
     pub fn peer(&self, id: u16) -> String {
-        format!("127.0.0.1:{}", self.ports.base() + 100 + id)
+        format!("127.0.0.1:{}", self.cluster.base_port() + 100 + id)
     }
 
     pub fn admin(&self, id: u16) -> String {
-        format!("127.0.0.1:{}", self.ports.base() + 150 + id)
+        format!("127.0.0.1:{}", self.cluster.base_port() + 150 + id)
     }
 
+    /// Returns the data directory of a node, after the node has written its queued state files.
     pub fn dir(&self, id: u16) -> PathBuf {
-        self.root.path().join(format!("data-{id}"))
+        self.cluster.barrier(id.into());
+        let root = self.data_root.as_ref();
+        let root = root.map_or(self.cluster.directory(), TempDir::path);
+        root.join(format!("data-{id}"))
     }
 
-    fn log_file(&self, id: u16) -> PathBuf {
-        self.root.path().join(format!("log-{id}"))
-    }
-
-    /// All that the node has logged since its last start.
+    /// Returns what a node has logged since its most recent start.
     pub fn log(&self, id: u16) -> String {
-        fs::read_to_string(self.log_file(id)).unwrap_or_default()
+        self.cluster.log_since_start(id.into())
     }
 
-    /// The usual command of a node. A flag in `more` replaces the usual one.
+    /// Builds a node's `quorate start` command. A flag in `more` replaces the default for that
+    /// flag.
     pub fn command(&self, id: u16, more: &[&str]) -> Command {
         let mut command = Command::new(QUORATE);
         command.arg("start").args(more);
@@ -105,9 +100,9 @@ impl Started {
         command
     }
 
-    /// Runs a command of a node that must end by itself.
+    /// Runs a node that must refuse to start, and returns its output.
     pub fn refused(&self, id: u16, more: &[&str]) -> Finished {
-        run(self.command(id, more), "", REFUSAL_LIMIT)
+        run(self.command(id, more), "", WAIT_LIMIT)
     }
 
     pub fn start(&mut self, id: u16) {
@@ -118,57 +113,91 @@ impl Started {
         self.spawn(id, self.command(id, more));
     }
 
-    /// Runs any command as the node `id`, in place of its earlier process.
-    pub fn spawn(&mut self, id: u16, mut command: Command) {
-        self.kill(id);
-        let log = File::create(self.log_file(id)).expect("a log");
-        let child = command.stdin(Stdio::null()).stderr(log).spawn();
-        self.running.insert(id, child.expect("a process"));
+    /// Starts a node of a new quorum, which skips the wait for an existing quorum.
+    pub fn start_new(&mut self, id: u16, more: &[&str]) {
+        let (key, value) = SKIP_BOOTSTRAP_WAIT;
+        self.start_with(id, &[more, &["--set", &format!("{key}={value}")]].concat());
     }
 
+    /// Waits until the data directory of node `id` records which quorum it belongs to.
+    pub fn wait_for_bootstrap(&self, id: u16) {
+        let log_dir = self.dir(id).join(format!("{TOPIC}-0"));
+        self.wait_for(&format!("node {id} finishes bootstrap"), || {
+            has_finished_bootstrap(&log_dir).then_some(())
+        });
+        self.cluster.barrier(id.into());
+    }
+
+    /// Runs `command` as node `id`, after killing any earlier process of that node.
+    pub fn spawn(&mut self, id: u16, mut command: Command) {
+        command.stdin(Stdio::null());
+        or_panic(self.cluster.spawn(id.into(), &mut command));
+    }
+
+    /// Kills a node if it is running.
     pub fn kill(&mut self, id: u16) {
-        if let Some(mut child) = self.running.remove(&id) {
-            let _ = (child.kill(), child.wait());
-        }
+        self.cluster.discard(id.into());
+    }
+
+    /// Stops a node gracefully, so that its log is complete.
+    pub fn stop(&mut self, id: u16) {
+        or_panic(self.cluster.stop(id.into()));
+    }
+
+    /// Suspends a node, and waits until it no longer runs.
+    pub fn pause(&self, id: u16) {
+        or_panic(self.cluster.pause(id.into()));
     }
 
     pub fn signal(&self, id: u16, signal: Signal) {
-        assert!(Running::new(self.running[&id].id() as i32).signal(signal));
+        or_panic(self.cluster.signal(id.into(), signal));
     }
 
-    /// The node loses its disk, and starts again with the same command.
+    /// Kills a node, deletes its data directory, and starts it again with the default flags.
     pub fn empty(&mut self, id: u16) {
         self.kill(id);
         fs::remove_dir_all(self.dir(id)).expect("a directory to lose");
         self.start(id);
     }
 
-    /// As [`wait_for`], but a node that ends fails the test at once.
-    pub fn wait<T>(&self, what: &str, limit: Duration, mut poll: impl FnMut() -> Option<T>) -> T {
-        wait_for(what, limit, || {
-            for (id, child) in &self.running {
-                let is_running = Running::new(child.id() as i32).is_running();
-                assert!(is_running, "node {id} has ended before: {what}");
-            }
-            poll()
-        })
+    /// Calls `poll` until it returns a value. Fails the test immediately if a node exits.
+    #[track_caller]
+    pub fn wait_for<T>(&self, what: &str, poll: impl FnMut() -> Option<T>) -> T {
+        let found = or_panic(self.cluster.wait_for(what, poll));
+        self.assert_running();
+        found
     }
 
+    /// Panics if a node has exited by itself.
+    #[track_caller]
+    pub fn assert_running(&self) {
+        for id in self.cluster.running() {
+            let pid = self.cluster.process(id).expect("a process");
+            assert!(
+                Running::new(pid as i32).is_running(),
+                "node {id} has exited"
+            );
+        }
+    }
+
+    /// Waits until the log of a node's current process contains `words`.
+    #[track_caller]
     pub fn wait_for_log(&self, id: u16, words: &str) {
-        self.wait(words, s(60), || self.log(id).contains(words).then_some(()));
+        self.wait_for(words, || self.log(id).contains(words).then_some(()));
     }
 
-    /// Runs a client's command against the nodes that run.
+    /// Runs a client command with the running nodes as its bootstrap servers.
     pub fn ask(&self, words: &[&str]) -> Finished {
-        let servers = Vec::from_iter(self.running.keys().map(|id| self.client(*id))).join(",");
+        let running = self.cluster.running().into_iter();
+        let servers = Vec::from_iter(running.map(|id| self.client(id as u16))).join(",");
         let mut command = Command::new(QUORATE);
         command.args(words).env("QUORATE_BOOTSTRAP_SERVER", servers);
-        run(command, "", s(60))
+        run(command, "", WAIT_LIMIT)
     }
 
     /// Repeats a command until it succeeds. Returns its output.
     pub fn until_done(&self, words: &[&str]) -> String {
-        self.wait(&words.join(" "), s(90), || {
+        self.wait_for(&words.join(" "), || {
             let finished = self.ask(words);
             finished.status.success().then_some(finished.stdout)
         })
@@ -182,14 +211,14 @@ impl Started {
         self.until_done(&["get", key]).trim_end().to_owned()
     }
 
-    /// The output of `quorate quorum describe --json`.
+    /// Returns the parsed output of `quorate quorum describe --json`.
     pub fn describe(&self) -> Value {
         serde_json::from_str(&self.until_done(&["quorum", "describe", "--json"])).expect("JSON")
     }
 
     /// Waits until each voter has all records.
     pub fn wait_for_voters(&self) {
-        self.wait("all voters in sync", s(60), || {
+        self.wait_for("all voters in sync", || {
             let described = self.describe();
             let mut voters = described["voters"].as_array()?.iter();
             let has_all = |voter: &Value| voter["log_end_offset"] == described["high_watermark"];
@@ -198,13 +227,11 @@ impl Started {
     }
 }
 
-impl Drop for Started {
-    fn drop(&mut self) {
-        for id in Vec::from_iter(self.running.keys().copied()) {
-            self.kill(id);
-            if std::thread::panicking() {
-                eprintln!("node {id}:\n{}", self.log(id));
-            }
-        }
+/// Unwraps a result. Unlike `expect`, it prints the log tails in an error as readable lines.
+#[track_caller]
+fn or_panic<T>(result: Result<T, impl Display>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error}"),
     }
 }

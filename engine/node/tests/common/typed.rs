@@ -1,6 +1,6 @@
 //! Single typed requests in their newest version, without retries.
 
-use super::{TOPIC, s, wait_for};
+use super::{TOPIC, WAIT_LIMIT, wait_for};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_testbed::Voters;
@@ -10,10 +10,10 @@ use quorate_wire::offset_commit::{
 use quorate_wire::offset_fetch::{OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse};
 use quorate_wire::{ApiRequest, ApiResponse};
 
-/// The response of the client listener at `port`.
+/// Sends one request to the client listener at `port` and returns the response.
 pub fn call<R: TryFrom<ApiResponse>>(port: u16, request: impl Into<ApiRequest>) -> R {
     let mut client =
-        BlockingClient::connect("127.0.0.1", port, "typed", s(40), &Default::default())
+        BlockingClient::connect("127.0.0.1", port, "typed", WAIT_LIMIT, &Default::default())
             .expect("a node");
     let response = client.ask(&request.into()).expect("a response");
     response
@@ -40,7 +40,7 @@ pub fn commit_offset(port: u16, group: &str, offset: i64) -> ErrorCode {
     call::<OffsetCommitResponse>(port, request).topics[0].partitions[0].error_code
 }
 
-/// The offset of a group, as the leader reports it.
+/// Returns the committed offset of a consumer group, as the leader reports it.
 pub fn committed_offset(voters: &Voters, group: &str) -> Option<i64> {
     let group = OffsetFetchGroup {
         group_id: group.into(),
@@ -51,7 +51,7 @@ pub fn committed_offset(voters: &Voters, group: &str) -> Option<i64> {
         groups: vec![group],
         ..Default::default()
     };
-    let found = wait_for("a coordinator", s(60), || {
+    let found = wait_for("a coordinator", || {
         let port = voters.port(voters.try_leader()?.leader_id);
         let mut response: OffsetFetchResponse = call(port, request.clone());
         response

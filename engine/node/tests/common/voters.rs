@@ -1,35 +1,66 @@
-//! Real voters that run the program under test.
+//! The standard cluster setups for the binary under test, and common operations on them.
 
-use super::{QUORATE, TestResult, assert_same_logs, pause, s, wait_for};
-use quorate_testbed::{Voters, VotersBuilder};
+use super::{QUORATE, TestResult, assert_same_logs, pause};
+use quorate_testbed::{Cluster, FailureDetection, Voters, VotersBuilder};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// Voters that run beside few others. Tests that measure add `alone()`.
+/// The offset of the first client record in a quorum of `quorate start` that has had one leader.
+pub const FIRST_OFFSET: i64 = 4;
+
+/// Creates an empty cluster, for a test that builds the command lines of its nodes itself.
+pub fn cluster() -> TestResult<Cluster> {
+    Ok(Cluster::new(env!("CARGO_TARGET_TMPDIR"), "node-")?)
+}
+
+/// Describes voters that run `quorate start`, and whose leader no stall of the machine replaces.
+///
+/// `CORES=split` or `CORES=fused` chooses the event loops regardless of the number of CPUs, and
+/// `CLIENT_LOOPS` sets the number of client loops.
 pub fn voters(count: u16) -> VotersBuilder {
-    // Tests starve each other of CPU time. Such a stall must not replace a leader.
-    let timeout = "controller.quorum.fetch.timeout.ms=2000";
-    builder(count).setting(timeout).among_few()
-}
-
-/// One voter, which may run beside any others.
-pub fn voter() -> VotersBuilder {
-    builder(1)
-}
-
-/// `CORES=split` or `CORES=fused` chooses the loops, whatever the number of CPUs is.
-fn builder(count: u16) -> VotersBuilder {
-    let builder = Voters::of(count).program(QUORATE);
-    match std::env::var("CORES") {
-        Ok(cores) => builder.setting(format!("quorate.cores={cores}")),
-        Err(_) => builder,
+    // Each new node fills segments with zeros. At the default size, the nodes of parallel tests
+    // saturate the disk, so they use the smallest size that users may configure.
+    let mut builder = Cluster::servers(count)
+        .program(QUORATE)
+        .setting("metadata.log.segment.bytes=8388608");
+    for (variable, key) in [
+        ("CORES", "quorate.cores"),
+        ("CLIENT_LOOPS", "quorate.client.loops"),
+    ] {
+        if let Ok(value) = std::env::var(variable) {
+            builder = builder.setting(format!("{key}={value}"));
+        }
     }
+    builder
 }
 
-/// Kills the leader after its followers have stood still for `alone`. It acknowledged nothing in
-/// that time, but the followers may have received records that no client knows to be committed.
+/// Describes a single voter that runs `quorate start`.
+pub fn voter() -> VotersBuilder {
+    voters(1)
+}
+
+/// Describes voters for a fault test. They run `quorate start` with the default timeouts.
+pub fn fault_voters(count: u16) -> VotersBuilder {
+    voters(count).detection(FailureDetection::Default)
+}
+
+/// Describes fixed voters that run `quorate format` and `quorate server`.
+///
+/// Only tests of that setup use this: formatting, fixed voter lists, users in files, the switches
+/// to newer log formats, and quorums that include Kafka's nodes.
+pub fn fixed_voters(count: u16) -> VotersBuilder {
+    voters(count).formatted()
+}
+
+/// Describes a single voter like [`fixed_voters`].
+pub fn fixed_voter() -> VotersBuilder {
+    fixed_voters(1)
+}
+
+/// Suspends the followers for the duration `alone`, kills the leader, and resumes them. They may
+/// then hold records that were never acknowledged to a client.
 pub fn kill_while_alone(voters: &mut Voters, leader: i32, alone: Duration) -> TestResult {
     let followers = voters.others(leader);
     for id in &followers {
@@ -43,10 +74,7 @@ pub fn kill_while_alone(voters: &mut Voters, leader: i32, alone: Duration) -> Te
     Ok(())
 }
 
-/// Stops all voters gracefully.
-///
-/// # Panics
-/// Unless their logs are the same byte for byte below the high watermark.
+/// Stops all voters gracefully, and asserts that their logs are identical below the high watermark.
 pub fn stop_and_compare(voters: &mut Voters) -> TestResult {
     for id in voters.ids() {
         voters.wait_until_caught_up(id)?;
@@ -58,25 +86,15 @@ pub fn stop_and_compare(voters: &mut Voters) -> TestResult {
     Ok(())
 }
 
-/// What `controller.quorum.voters` must be for the voters to find each other where they listen now.
+/// Formats the current addresses of these nodes as a value for `controller.quorum.voters`.
 pub fn voter_list(voters: &Voters, ids: &[i32]) -> String {
     let voter = |id: &i32| format!("{id}@{}", voters.peer_address(*id));
     ids.iter().map(voter).collect::<Vec<_>>().join(",")
 }
 
-/// Makes a program that stands in for the one under test, from a shell script with its path in it.
+/// Writes an executable shell script, which a test can use as a wrapper around the binary.
 pub fn write_program(path: &Path, script: &str) -> TestResult {
     fs::write(path, format!("#!/bin/sh\n{script}\n"))?;
     fs::set_permissions(path, fs::Permissions::from_mode(0o755))?;
     Ok(())
-}
-
-/// Waits until the log of a node has a line with all of `words`.
-pub fn wait_for_log(voters: &Voters, id: i32, words: &[&str]) {
-    wait_for(&format!("node {id} logs {words:?}"), s(40), || {
-        let log = voters.log(id);
-        let mut lines = log.lines();
-        let has_all = |line: &str| words.iter().all(|word| line.contains(word));
-        lines.any(has_all).then_some(())
-    });
 }

@@ -1,9 +1,9 @@
-//! Clients that look on while a test does its worst: one that reads all records as they come, and
-//! one that asks for the high watermark over and over.
+//! Background clients that observe a quorum during faults. One consumes all records, and the other
+//! polls the high watermark.
 
 use super::clients::assert_passing;
 use super::{
-    Background, Deadline, RawClient, Record, TOPIC, client_config, consumer_from, pause, s,
+    Background, Deadline, RawClient, Record, TOPIC, WAIT_LIMIT, client_config, consumer_from, pause,
 };
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
@@ -14,14 +14,14 @@ use std::time::Duration;
 /// Kafka's error code for an offset that the log does not have.
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 
-/// A consumer (auto.offset.reset=error) that reads the log from its start, live.
+/// A background consumer that follows the log from offset 0, with `auto.offset.reset=error`.
 pub struct Follower {
     last_offset: Arc<AtomicI64>,
     thread: Background<Vec<Record>>,
 }
 
 impl Follower {
-    /// Starts to read.
+    /// Starts the consumer.
     pub fn start(bootstrap: &str) -> Self {
         let last_offset = Arc::new(AtomicI64::new(i64::MAX));
         let (until, bootstrap) = (Arc::clone(&last_offset), bootstrap.to_owned());
@@ -33,7 +33,8 @@ impl Follower {
         }
     }
 
-    /// All that it has read once it has come to `last_offset`.
+    /// Waits until the consumer has reached `last_offset`, and returns all records that it has
+    /// read.
     pub fn finish(self, last_offset: i64) -> Vec<Record> {
         self.last_offset.store(last_offset, Ordering::Release);
         self.thread.join()
@@ -50,7 +51,7 @@ fn follow(consumer: &BaseConsumer, until: &AtomicI64, stop: &AtomicBool) -> Vec<
             return records;
         }
         if last < i64::MAX {
-            let deadline = *deadline.get_or_insert_with(|| Deadline::after(s(60)));
+            let deadline = *deadline.get_or_insert_with(|| Deadline::after(WAIT_LIMIT));
             deadline.check("the live consumer comes to the end of the log");
         }
         match consumer.poll(Duration::from_millis(50)) {
@@ -61,13 +62,13 @@ fn follow(consumer: &BaseConsumer, until: &AtomicI64, stop: &AtomicBool) -> Vec<
     }
 }
 
-/// Asks for the high watermark without a break, through librdkafka (ListOffsets) and with a raw
-/// Fetch at each voter in turn. The first response that goes back, or lies below what was
-/// acknowledged before the question, ends it with a panic.
+/// A background client that polls the high watermark, with ListOffsets through librdkafka and with
+/// a raw Fetch to each voter. It panics if the high watermark decreases, or does not cover a record
+/// that was acknowledged before the request.
 pub struct Watermarks(Background<(i64, u64)>);
 
 impl Watermarks {
-    /// Starts to ask. `newest_acked`: the greatest offset acknowledged so far.
+    /// Starts polling. `newest_acked` must return the highest offset acknowledged so far.
     pub fn start(bootstrap: &str, newest_acked: impl Fn() -> i64 + Send + 'static) -> Self {
         let bootstrap = bootstrap.to_owned();
         Self(Background::start(move |stop| {
@@ -75,7 +76,7 @@ impl Watermarks {
         }))
     }
 
-    /// The last high watermark seen, and how many responses there were.
+    /// Stops polling, and returns the last high watermark and the number of responses.
     pub fn finish(self) -> (i64, u64) {
         self.0.stop();
         self.0.join()
@@ -95,7 +96,7 @@ fn watch(bootstrap: &str, newest_acked: &dyn Fn() -> i64, stop: &AtomicBool) -> 
             }
         }
         let acked = newest_acked();
-        // Without a leader there is no response, and nothing to learn.
+        // The request fails while there is no leader.
         if let Ok((_, found)) = consumer.fetch_watermarks(TOPIC, 0, Duration::from_millis(500)) {
             saw(&mut last, acked, found, "ListOffsets");
             answers += 1;
@@ -117,7 +118,7 @@ fn saw(last: &mut i64, acked: i64, found: i64, by: &str) {
     *last = found;
 }
 
-/// A raw connection to one voter, made again when it breaks.
+/// A raw connection to one voter, which reconnects after a failure.
 struct Probe {
     address: String,
     client: Option<RawClient>,
@@ -131,8 +132,8 @@ impl Probe {
         }
     }
 
-    /// The high watermark, if this voter leads and knows one. `last`: the last one seen, an offset
-    /// that no leader may take for one it does not have.
+    /// Returns the high watermark if this voter is the leader and knows it. Panics if the voter
+    /// reports the previous high watermark `last` as out of range.
     fn high_watermark(&mut self, last: i64) -> Option<i64> {
         let mut client = match self.client.take() {
             Some(client) => client,

@@ -1,7 +1,7 @@
-//! The commands of the containers in docs/deploy/compose.yaml form a quorum.
+//! Checks that the container commands in docs/deploy/compose.yaml form a quorum.
 
 use crate::common::{QUORATE, Started, TestResult};
-use crate::hosts_deploy::deploy;
+use crate::host::hosts_deploy::deploy;
 use std::fs;
 use std::process::Command;
 use yaml_rust2::{Yaml, YamlLoader};
@@ -10,7 +10,7 @@ fn text(value: &Yaml) -> &str {
     value.as_str().expect("a text")
 }
 
-/// The value of a key, also from the mapping that `<<` merges.
+/// Looks up a key in a YAML mapping, including the mapping that `<<` merges into it.
 fn get<'a>(mapping: &'a Yaml, key: &str) -> &'a Yaml {
     match &mapping[key] {
         Yaml::BadValue => &mapping["<<"][key],
@@ -27,7 +27,7 @@ fn entries(mapping: &Yaml) -> Vec<(&str, &Yaml)> {
     merged.collect()
 }
 
-/// Each container gets ports of its own on 127.0.0.1, and a folder for its volume.
+/// Runs each container as a local process, with its own ports and a directory as its volume.
 pub fn the_containers_of_the_example_serve_each_other_and_the_host() -> TestResult {
     let file = YamlLoader::load_from_str(&fs::read_to_string(deploy("compose.yaml"))?)?.remove(0);
     let mut nodes = Started::new(3)?;
@@ -93,6 +93,8 @@ pub fn the_containers_of_the_example_serve_each_other_and_the_host() -> TestResu
             nodes.until_done(&["get", "color", &from_host]).trim_end(),
             value
         );
+        // A node logs its configuration warnings before its first state change.
+        nodes.wait_for_log(1, "state changed");
         assert!(!nodes.log(1).contains("Correct"), "{}", nodes.log(1));
         (1..=3).for_each(|id| nodes.kill(id));
     }

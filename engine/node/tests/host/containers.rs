@@ -1,8 +1,7 @@
-//! `quorate start` on the file systems of containers and laptops.
+//! Tests of `quorate start` on the file systems that containers and laptops use.
 
 use crate::common::{
-    Kind, LoopDisk, Mounted, Started, TestResult, assert_refused, get, s, scratch_dir, skip,
-    succeeds,
+    Kind, LoopDisk, Mounted, Started, TestResult, assert_refused, get, scratch_dir, skip, succeeds,
 };
 use std::path::Path;
 use std::process::Command;
@@ -15,7 +14,8 @@ fn node_on(dir: &Path) -> TestResult<Started> {
     Ok(node)
 }
 
-/// A record outlasts a kill. Each start has one warning with `words`, unless they are empty.
+/// Asserts that a record survives a kill, and that the metrics report `risk`. Each start must log
+/// one file system warning that contains `words`, or none if `words` is empty.
 fn assert_serves(node: &mut Started, flags: &[&str], words: &str, risk: &str) {
     for is_first in [true, false] {
         node.start_with(1, flags);
@@ -29,7 +29,7 @@ fn assert_serves(node: &mut Started, flags: &[&str], words: &str, risk: &str) {
         assert_eq!(warnings.len(), usize::from(!words.is_empty()), "{log}");
         assert!(warnings.iter().all(|line| line.contains(words)), "{log}");
     }
-    let metrics = node.wait("metrics", s(30), || get(&node.admin(1), "/metrics").ok());
+    let metrics = node.wait_for("metrics", || get(&node.admin(1), "/metrics").ok());
     let sample = format!("risk=\"{risk}\"}} {}\n", u8::from(risk != "none"));
     assert!(metrics.body.contains(&sample), "{}", metrics.body);
 }
@@ -60,7 +60,7 @@ pub fn start_takes_a_volatile_layer_only_with_the_key() -> TestResult {
     Ok(())
 }
 
-/// ramfs has neither on any kernel.
+/// Uses ramfs, which supports neither `O_DIRECT` nor `fallocate` on any kernel.
 pub fn start_fsyncs_without_direct_io_and_fallocate() -> TestResult {
     let dir = scratch_dir();
     let Ok(memory) = Mounted::new("ramfs", "mode=700", dir.path()) else {
@@ -74,7 +74,7 @@ pub fn start_fsyncs_without_direct_io_and_fallocate() -> TestResult {
 
     let (trace, own) = (dir.path().join("trace"), node.command(1, &["--set", KEY]));
     let mut traced = Command::new("strace");
-    // The tracer becomes a grandchild, so that the node is the process that the test ends.
+    // With -D, strace runs as a grandchild, so the process that the test kills is the node itself.
     traced
         .args(["-D", "-f", "-y", "-e", "trace=fdatasync", "-o"])
         .arg(&trace);
@@ -92,7 +92,7 @@ pub fn start_fsyncs_without_direct_io_and_fallocate() -> TestResult {
     };
     let before = fsyncs();
     (0..20).for_each(|_| node.put("color", "green"));
-    node.wait("an fsync for each put", s(30), || {
+    node.wait_for("an fsync for each put", || {
         (fsyncs() >= before + 20).then_some(())
     });
     Ok(())

@@ -1,18 +1,21 @@
-//! `quorate dev` runs on every common file system. It warns once of one that promises nothing.
+//! Checks that `quorate dev` runs on every common file system, and that it warns once per start if
+//! the file system does not guarantee durability.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{Dev, Kind, LoopDisk, Mounted, TestResult, quorate, s, scratch_dir, skip};
+use crate::common::{
+    Dev, Kind, LoopDisk, Mounted, TestResult, WAIT_LIMIT, quorate, scratch_dir, skip,
+};
 use std::fs;
 use std::path::Path;
 
-/// Appends a record in a quorum on `dir`, kills the quorum, and reads the record after its next
-/// start. Gives the warnings of both starts.
+/// Appends a record to a quorum in `dir`, kills the quorum, and reads the record after a restart.
+/// Returns the warnings of both starts.
 fn use_quorum_on(dir: &Path) -> TestResult<Vec<String>> {
     let dir = tempfile::tempdir_in(dir)?;
     let dev = Dev::start(dir.path(), 1, |_| ())?;
     let append = ["append", "--bootstrap-server", &dev.voters[0].address];
-    quorate(&append, "still here\n", s(20)).expect_success();
+    quorate(&append, "still here\n", WAIT_LIMIT).expect_success();
     drop(dev);
     let dev = Dev::start(dir.path(), 1, |_| ())?;
     let tail = [
@@ -22,15 +25,14 @@ fn use_quorum_on(dir: &Path) -> TestResult<Vec<String>> {
         "--bootstrap-server",
         &dev.voters[0].address,
     ];
-    let read = quorate(&tail, "", s(20));
+    let read = quorate(&tail, "", WAIT_LIMIT);
     assert!(read.stdout.contains("still here"), "{read:?}");
     let said = fs::read_to_string(dir.path().join("stderr"))?;
     let warnings = said.lines().filter(|line| line.starts_with("warning: "));
     Ok(warnings.map(str::to_owned).collect())
 }
 
-/// # Panics
-/// Unless each of two starts gave one warning, which names the file system.
+/// Asserts that each of two starts prints one warning, which names the file system.
 fn assert_warned_twice(dir: &Path, file_system: &str) -> TestResult {
     let warnings = use_quorum_on(dir)?;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
@@ -49,7 +51,7 @@ pub fn dev_runs_in_memory_and_warns_once_a_start() -> TestResult {
     }
 }
 
-/// ramfs has no O_DIRECT on any kernel.
+/// Uses ramfs, which does not support `O_DIRECT` on any kernel.
 pub fn dev_runs_without_direct_io() -> TestResult {
     let dir = scratch_dir();
     match Mounted::new("ramfs", "mode=700", dir.path()) {

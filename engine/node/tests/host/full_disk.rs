@@ -1,42 +1,46 @@
-//! Real file systems that are full, that fail, or that are taken away under a running node.
+//! Tests with real file systems that fill up, stall or fail under a running node.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Kind, LoopDisk, RawClient, TestResult, batch, get, quorate, read_all, run, s, scrape,
-    scratch_dir, skip, voters, wait_for, wait_for_log,
+    FailureDetection, Kind, LoopDisk, RawClient, TestResult, WAIT_LIMIT, batch, get, quorate,
+    read_all, run, scrape, scratch_dir, skip, voters, wait_for,
 };
 use quorate_testbed::Voters;
 use std::time::Instant;
 use tempfile::TempDir;
 
-/// Kafka's code for a disk that does not take records: clients look for the leader and send again.
+/// Kafka's error code for a disk that cannot store records. Clients look up the leader and retry.
 const KAFKA_STORAGE_ERROR: i16 = 56;
-/// What it was too late to refuse.
+/// The error code for a batch that the node had accepted before it noticed the full disk.
 const REQUEST_TIMED_OUT: i16 = 7;
 const SEGMENT: u64 = 1 << 20;
 static VALUE: [u8; 100_000] = [b'x'; 100_000];
 
-/// Voters, each with its data on a file system of its own.
+/// A quorum in which each voter keeps its data on a separate file system.
 struct OnDisks {
     voters: Voters,
-    /// That of voter 1 first.
+    /// The voters' disks, ordered by node id.
     disks: Vec<LoopDisk>,
     _dir: TempDir,
 }
 
 impl OnDisks {
-    /// Not started yet. An error says why no file system can be made here.
-    fn format(count: u16, kind: Kind) -> Result<Self, String> {
+    /// Creates the disks and configures the voters without starting them. Returns the reason if
+    /// this host cannot create the file system.
+    fn configure(count: u16, kind: Kind) -> Result<Self, String> {
         let dir = scratch_dir();
         let disk = |id| LoopDisk::new(dir.path(), &format!("disk-{id}"), kind);
         let disks = (1..=count).map(disk).collect::<Result<Vec<_>, _>>()?;
         let segment = format!("internal.metadata.log.segment.bytes={SEGMENT}");
-        let mut voters = voters(count).setting(segment);
+        // Disk faults are detected after a fetch timeout, and the tests script which node leads.
+        let mut voters = voters(count)
+            .detection(FailureDetection::Fixed)
+            .setting(segment);
         for (id, disk) in (1..).zip(&disks) {
             voters = voters.data_dir(id, &disk.data_dir());
         }
-        let voters = voters.format().unwrap_or_else(|error| panic!("{error}"));
+        let voters = voters.configure().unwrap_or_else(|error| panic!("{error}"));
         Ok(Self {
             voters,
             disks,
@@ -44,7 +48,7 @@ impl OnDisks {
         })
     }
 
-    /// Starts voter 1 again on its file system as it is after a new mount.
+    /// Remounts the file system of the only voter, and restarts the voter.
     fn remount(&mut self) -> TestResult {
         self.disks[0].mount_again();
         Ok(self.voters.start_all()?)
@@ -53,12 +57,14 @@ impl OnDisks {
 
 fn client(voters: &Voters) -> TestResult<RawClient> {
     let client = RawClient::connect(&voters.address(1))?;
-    client.wait_for_responses(s(20))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     Ok(client)
 }
 
-/// Appends until it is refused, which must happen within some segments. How many were taken, and
-/// how many wait for room: one that comes just before the node finds the disk full.
+/// Appends until a request fails, which must happen within a few segments.
+///
+/// Returns the number of acknowledged batches and the number that are waiting for free space. A
+/// batch waits if it arrives just before the node notices the full disk.
 fn fill_log(client: &mut RawClient) -> (usize, usize) {
     let mut taken = 0;
     loop {
@@ -73,7 +79,7 @@ fn fill_log(client: &mut RawClient) -> (usize, usize) {
 }
 
 fn refuses_until_there_is_room(kind: Kind) -> TestResult {
-    let mut node = match OnDisks::format(1, kind) {
+    let mut node = match OnDisks::configure(1, kind) {
         Ok(node) => node,
         Err(reason) => return skip(&format!("no {kind:?} can be made here ({reason})")),
     };
@@ -82,7 +88,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     let (bootstrap, admin) = (voter.bootstrap(), voter.admin_address(1));
     let mut client = client(voter)?;
     assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
-    wait_for("the spare", s(20), || {
+    wait_for("the spare", || {
         let spare = voter.log_dir(1).join("segment.spare");
         spare.exists().then_some(())
     });
@@ -94,31 +100,32 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     assert_eq!(ready.status, 503);
     assert!(ready.body.contains("[-]disk: FULL"), "{}", ready.body);
     assert_eq!(scrape(&admin)["quorate_disk_full"], 1.0);
-    wait_for_log(voter, 1, &["the disk is full"]);
+    voter.wait_for_log(1, &["the disk is full"]);
     assert_eq!(read_all(&bootstrap).len(), taken, "what it took, it has");
     assert!(voter.is_running(1)?);
 
     disk.make_room();
-    wait_for("a node that takes records again", s(20), || {
+    wait_for("a node that takes records again", || {
         let error = client.produce(&batch(&VALUE)).expect("an answer").error;
         (error == 0).then_some(())
     });
     taken += waiting + 1;
-    wait_for_log(voter, 1, &["has free space again"]);
+    voter.wait_for_log(1, &["has free space again"]);
     for _ in 0..30 {
         assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
         taken += 1;
     }
     assert_eq!(read_all(&bootstrap).len(), taken);
 
-    // Full again, and killed: it starts with a small segment, and serves reads and backups.
+    // After a kill on a full disk, the node must start with a small segment, and serve reads and
+    // backups.
     disk.fill(0);
     taken += fill_log(&mut client).0;
     voter.kill(1)?;
     disk.make_room();
     disk.fill(0);
     if let Err(error) = voter.start_all() {
-        // It frees the blocks of the reserve only with a later transaction.
+        // Btrfs frees the blocks of the reserve file only in a later transaction.
         assert_eq!(kind, Kind::Btrfs, "{error}");
         assert!(error.to_string().contains("bytes free"), "{error}");
         disk.make_room();
@@ -130,8 +137,8 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     let (elsewhere, save) = (scratch_dir(), ["snapshot", "save"]);
     let mut save = voter.client(&save);
     save.arg(elsewhere.path().join("backup"));
-    run(save, "", s(60)).expect_success();
-    wait_for("a full disk", s(20), || {
+    run(save, "", WAIT_LIMIT).expect_success();
+    wait_for("a full disk", || {
         (scrape(&admin)["quorate_disk_full"] == 1.0).then_some(())
     });
     disk.make_room();
@@ -149,9 +156,9 @@ pub fn a_full_xfs_refuses_until_there_is_room() -> TestResult {
     refuses_until_there_is_room(Kind::Xfs)
 }
 
-/// XFS needs much more room for a new file than the file takes.
+/// Covers XFS, which needs much more free space to create a file than the file occupies.
 pub fn voters_on_full_xfs_elect_a_leader() -> TestResult {
-    let mut nodes = match OnDisks::format(3, Kind::Xfs) {
+    let mut nodes = match OnDisks::configure(3, Kind::Xfs) {
         Ok(nodes) => nodes,
         Err(why) => return skip(&why),
     };
@@ -161,7 +168,7 @@ pub fn voters_on_full_xfs_elect_a_leader() -> TestResult {
     for (id, disk) in (1..).zip(&nodes.disks) {
         voters.wait_until_caught_up(id)?;
         let spare = voters.log_dir(id).join("segment.spare");
-        wait_for("the next segment", s(20), || spare.exists().then_some(()));
+        wait_for("the next segment", || spare.exists().then_some(()));
         disk.fill(0);
     }
     let leader = voters.leader()?;
@@ -175,7 +182,8 @@ pub fn a_full_btrfs_refuses_until_there_is_room() -> TestResult {
     refuses_until_there_is_room(Kind::Btrfs)
 }
 
-/// The node stops with exit code 3 and says what failed; what it acknowledged is there.
+/// Injects the disk fault `fail`. Asserts that the node exits with code 3, reports the failure, and
+/// keeps every acknowledged record.
 fn stops_and_loses_nothing(node: &mut OnDisks, fail: impl Fn(&LoopDisk)) -> TestResult {
     node.voters.start_all()?;
     let mut client = client(&node.voters)?;
@@ -185,7 +193,7 @@ fn stops_and_loses_nothing(node: &mut OnDisks, fail: impl Fn(&LoopDisk)) -> Test
         taken += 1;
     }
     fail(&node.disks[0]);
-    // It may notice by itself. Whatever is sent to it now is not acknowledged.
+    // Append until the node has noticed the fault. Any acknowledged record must survive.
     while let Ok(answered) = client.produce(&batch(&VALUE)) {
         if answered.error != 0 {
             break;
@@ -205,16 +213,16 @@ fn stops_and_loses_nothing(node: &mut OnDisks, fail: impl Fn(&LoopDisk)) -> Test
 }
 
 pub fn a_file_system_that_becomes_read_only_stops_the_node() -> TestResult {
-    let mut node = match OnDisks::format(1, Kind::Ext4) {
+    let mut node = match OnDisks::configure(1, Kind::Ext4) {
         Ok(node) => node,
         Err(reason) => return skip(&format!("no ext4 can be made here ({reason})")),
     };
     stops_and_loses_nothing(&mut node, LoopDisk::become_read_only)?;
-    // As a backup may be: its log can be checked all the same.
+    // Backups can be on read-only mounts too, so `log verify` must work there.
     node.disks[0].become_read_only();
     let log = node.voters.log_dir(1);
     let verify = ["log".as_ref(), "verify".as_ref(), log.as_os_str()];
-    quorate(&verify, "", s(20)).expect_success();
+    quorate(&verify, "", WAIT_LIMIT).expect_success();
     Ok(())
 }
 
@@ -227,7 +235,7 @@ pub fn a_device_of_an_xfs_that_fails_stops_the_node() -> TestResult {
 }
 
 fn stops_when_its_device_fails(kind: Kind) -> TestResult {
-    let node = LoopDisk::can_break_down().and_then(|()| OnDisks::format(1, kind));
+    let node = LoopDisk::can_break_down().and_then(|()| OnDisks::configure(1, kind));
     match node {
         Ok(mut node) => stops_and_loses_nothing(&mut node, LoopDisk::break_down),
         Err(reason) => skip(&format!("no device can be made to fail here ({reason})")),
@@ -243,20 +251,25 @@ fn append_everywhere(voters: &Voters, line: &str) -> TestResult {
     Ok(())
 }
 
-/// The leader's disk takes writes and never ends them. Another leads within seconds, and the old
-/// leader has everything once its disk goes on.
+/// Freezes the leader's disk, so that its writes never complete. Another voter must take over, and
+/// the old leader must catch up once its disk resumes.
 pub fn a_leader_whose_disk_stands_still_hands_over() -> TestResult {
-    let mut three = match OnDisks::format(3, Kind::Ext4) {
+    let mut three = match OnDisks::configure(3, Kind::Ext4) {
         Ok(three) => three,
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
     };
     let voters = &mut three.voters;
+    for id in 1..=3 {
+        // The empty value restores the default, which also enables the detection of a stall.
+        voters.set(id, "quorum.leader.slow.disk.ms=")?;
+    }
     voters.start_all()?;
     append_everywhere(voters, "before")?;
     let first = voters.leader()?;
     let frozen = three.disks[first.leader_id as usize - 1].freeze();
     let begun = Instant::now();
-    // Committed without the leader's disk; later ones have to wait for it, or for another leader.
+    // The followers commit this record without the leader's disk. Later records have to wait for
+    // that disk or for a new leader.
     voters.append("on two disks\n")?;
     let second = voters.leader_after(first.leader_epoch)?;
     println!("another leads after {:?}", begun.elapsed());
@@ -268,7 +281,7 @@ pub fn a_leader_whose_disk_stands_still_hands_over() -> TestResult {
 }
 
 pub fn a_follower_whose_disk_stands_still_is_not_ready() -> TestResult {
-    let mut three = match OnDisks::format(3, Kind::Ext4) {
+    let mut three = match OnDisks::configure(3, Kind::Ext4) {
         Ok(three) => three,
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
     };
@@ -278,27 +291,27 @@ pub fn a_follower_whose_disk_stands_still_is_not_ready() -> TestResult {
     let stalled = voters.leader()?.leader_id % 3 + 1;
     let admin = voters.admin_address(stalled);
     let readiness = || get(&admin, "/readyz?verbose").expect("an answer");
-    wait_for("a follower that is ready", s(30), || {
+    wait_for("a follower that is ready", || {
         (readiness().status == 200).then_some(())
     });
     let frozen = three.disks[stalled as usize - 1].freeze();
     voters.append("on two disks\n")?;
-    wait_for("a follower that is not ready", s(30), || {
+    wait_for("a follower that is not ready", || {
         let answered = readiness();
         let names_disk = answered.body.contains("[-]disk: STALLED");
         (answered.status == 503 && names_disk).then_some(())
     });
     drop(frozen);
-    wait_for("a follower that is ready again", s(30), || {
+    wait_for("a follower that is ready again", || {
         (readiness().status == 200).then_some(())
     });
     Ok(voters.stop_all()?)
 }
 
-/// The leader's disk is full: another leads, and goes on taking records. The full one votes still,
-/// and with room again it has everything.
+/// Fills the leader's disk. Another voter must take over and accept records. The full voter must
+/// still vote, and must catch up once it has free space.
 pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult {
-    let mut three = match OnDisks::format(3, Kind::Ext4) {
+    let mut three = match OnDisks::configure(3, Kind::Ext4) {
         Ok(three) => three,
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
     };
@@ -313,9 +326,9 @@ pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult
     disk.fill(SEGMENT / 2);
     let spare = voters.log_dir(full).join("segment.spare");
     for round in 0..40 {
-        // The active segment must have room when the node finds the disk full: a full voter
-        // follows only so far.
-        wait_for("a spare, or no room for one", s(60), || {
+        // The active segment must still have space when the node notices the full disk, because a
+        // full voter only replicates up to the end of that segment.
+        wait_for("a spare, or no room for one", || {
             let is_told = || voters.log(full).contains("the disk is full");
             (spare.exists() || is_told()).then_some(())
         });
@@ -326,10 +339,10 @@ pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult
         assert!(round < 39, "{}", voters.log(full));
     }
     let second = voters.leader_after(first.leader_epoch)?;
-    wait_for_log(voters, full, &["the disk is full"]);
+    voters.wait_for_log(full, &["the disk is full"]);
     voters.append(&format!("{line}\n"))?;
 
-    // Its vote counts: without the second leader there are the full one and a third.
+    // Without the second leader, an election needs the vote of the full node.
     voters.kill(second.leader_id)?;
     let third = voters.leader_after(second.leader_epoch)?;
     assert_ne!(third.leader_id, full, "one with room stands first");

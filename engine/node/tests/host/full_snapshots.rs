@@ -1,9 +1,10 @@
-//! A compacted log on a real file system that others fill.
+//! Tests a compacted log on a real file system that another process fills.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Kind, LoopDisk, RawClient, TestResult, get, run, s, scrape, scratch_dir, skip, voter, wait_for,
+    Kind, LoopDisk, RawClient, TestResult, WAIT_LIMIT, get, run, scrape, scratch_dir, skip, voter,
+    wait_for,
 };
 use quorate_format::{BatchBuilder, NewRecord};
 use std::fs;
@@ -34,26 +35,23 @@ pub fn compacted_log_keeps_room_for_its_snapshot_and_goes_on_after_a_full_disk()
         .data_dir(1, &disk.data_dir())
         .start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    for arguments in [&["quorum", "upgrade"][..], &policy] {
-        run(node.client(arguments), "", s(30)).expect_success();
-    }
+    run(node.client(&policy), "", WAIT_LIMIT).expect_success();
     let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    client.wait_for_responses(WAIT_LIMIT)?;
     (0..3 * KEYS).for_each(|number| assert!(update(&mut client, number)));
-    wait_for("room for the live records", s(20), || {
+    wait_for("room for the live records", || {
         let room = fs::metadata(node.log_dir(1).join("snapshot.reserve.tmp")).ok()?;
         (room.blocks() * 512 > (KEYS * VALUE.len()) as u64).then_some(())
     });
 
-    // No snapshot is due by its interval, and the free space is too little for one.
+    // The snapshot interval has not been reached, and the free space is too small for a snapshot.
     disk.fill(512 * 1024);
     for number in 0..3 * KEYS {
-        wait_for("an append", s(30), || {
-            update(&mut client, number).then_some(())
-        });
+        wait_for("an append", || update(&mut client, number).then_some(()));
     }
     assert!(scrape(&admin)["quorate_snapshot_bytes"] > 0.0);
     disk.make_room();
-    wait_for("the node to be ready", s(30), || {
+    wait_for("the node to be ready", || {
         (get(&admin, "/readyz").ok()?.status == 200).then_some(())
     });
     Ok(())

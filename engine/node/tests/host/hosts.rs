@@ -1,21 +1,22 @@
-//! Hosts that forbid io_uring: the node does without, as durably, and says so; or it refuses.
+//! Tests on hosts that forbid io_uring. A node either falls back to threads with a warning and the
+//! same durability, or refuses to start.
 //!
-//! Forbidden as container run-times do it, by a seccomp filter that the node and its clients
-//! inherit.
+//! Like a container runtime, the tests block io_uring with a seccomp filter that the node and its
+//! clients inherit.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{self, skip};
-
-use common::{
-    Dev, Filter, IO_URING, Load, QUORATE, REFUSAL_LIMIT, TestResult, assert_refused, contents, get,
-    read_all, run, s, scratch_dir, server_command, stop_and_compare, voter, voters, wait_for,
+use crate::common::{
+    Dev, Filter, IO_URING, Load, QUORATE, REFUSAL_LIMIT, TestResult, assert_refused, cluster,
+    contents, fault_voters, fixed_voter, get, read_all, run, scratch_dir, server_command, skip,
+    stop_and_compare, voter, wait_for,
 };
 use quorate_testbed::Voters;
 use std::fs;
 use std::process::{Command, Stdio};
 
-/// Calls of io_uring that are forbidden, the error they get, and the one that is blamed.
+/// Returns the test cases: the blocked system calls, their errno, and the call that the node's
+/// message must name.
 fn cases() -> Vec<(Vec<libc::c_long>, i32, &'static str)> {
     let one = |call| vec![call];
     vec![
@@ -30,7 +31,7 @@ fn cases() -> Vec<(Vec<libc::c_long>, i32, &'static str)> {
     ]
 }
 
-/// What the open files of a process are.
+/// Returns the targets of a process's open file descriptors.
 fn open_files(pid: u32) -> Vec<String> {
     let entries = fs::read_dir(format!("/proc/{pid}/fd")).expect("a process");
     let target = |entry: fs::DirEntry| fs::read_link(entry.path()).unwrap_or_default();
@@ -48,7 +49,7 @@ fn uses_io_uring(voters: &Voters, id: i32) -> bool {
 }
 
 pub fn asked_for_uring_a_node_refuses_at_once_and_touches_nothing() -> TestResult {
-    let voter = voter().setting("io.engine=uring").format()?;
+    let voter = fixed_voter().setting("io.engine=uring").format()?;
     let before = contents(&voter.data_dir(1));
     for (calls, errno, blamed) in cases() {
         let filter = Filter::forbid(&calls, errno);
@@ -77,19 +78,18 @@ pub fn left_the_choice_a_node_and_its_clients_do_without_io_uring() -> TestResul
             assert!(warnings[0].contains(word), "{word}: {}", warnings[0]);
         }
 
-        // Where io_uring is to be had again, it is used, on the same directory.
-        let again = Voters::of(1)
-            .program(QUORATE)
-            .data_dir(1, &voter.data_dir(1));
-        let mut again = again.configure()?;
-        again.start_all()?;
-        assert!(uses_io_uring(&again, 1));
-        assert_eq!(read_all(&again.bootstrap()).len(), 1);
+        // Without the filter, the node must use io_uring on the same directory.
+        let mut unfiltered = Command::new(QUORATE);
+        unfiltered.args(["start", "--config"]).arg(voter.config(1));
+        voter.spawn(1, &mut unfiltered)?;
+        voter.leader()?;
+        assert!(uses_io_uring(&voter, 1));
+        assert_eq!(read_all(&voter.bootstrap()).len(), 1);
     }
     Ok(())
 }
 
-/// System calls of a trace, by name, that succeeded.
+/// Counts the lines of an strace log that show `call` without an error.
 fn count(trace: &str, call: &str) -> usize {
     let called = format!(" {call}(");
     let is_it = |line: &&str| line.contains(&called) && !line.contains("= -1");
@@ -109,15 +109,15 @@ pub fn without_io_uring_each_commit_is_flushed() -> TestResult {
 
     let trace_path = voter.data_dir(1).with_extension("trace");
     let pid = voter.process(1).expect("it runs").to_string();
-    let mut strace = Command::new("strace")
+    let mut strace = Command::new("strace");
+    strace
         .args(["-f", "-e", "trace=pwrite64,fdatasync", "-o"])
         .arg(&trace_path)
-        .args(["-p", &pid])
-        .stderr(Stdio::null())
-        .spawn()?;
-    // It follows once it has written something of what it sees; appends see to that.
+        .args(["-p", &pid]);
+    let mut strace = voter.spawn_tool("strace", &mut strace)?;
+    // strace has attached once its output shows a flush, which the appends cause.
     let trace = || fs::read_to_string(&trace_path).unwrap_or_default();
-    let follows = wait_for("strace follows, or cannot", s(20), || {
+    let follows = wait_for("strace follows, or cannot", || {
         voter.append("before\n").expect("a commit");
         let gave_up = strace.try_wait().expect("a child").is_some();
         (gave_up || count(&trace(), "fdatasync") > 0).then_some(!gave_up)
@@ -130,7 +130,7 @@ pub fn without_io_uring_each_commit_is_flushed() -> TestResult {
     for _ in 0..appends {
         voter.append("counted\n")?;
     }
-    wait_for("strace has told of each flush", s(20), || {
+    wait_for("strace has told of each flush", || {
         (count(&trace(), "fdatasync") >= before + appends).then_some(())
     });
     assert!(
@@ -143,7 +143,7 @@ pub fn without_io_uring_each_commit_is_flushed() -> TestResult {
 }
 
 pub fn voters_change_over_to_threads_under_load_and_lose_nothing() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 4);
     load.wait_for_acks(300);
@@ -155,7 +155,7 @@ pub fn voters_change_over_to_threads_under_load_and_lose_nothing() -> TestResult
         Ok(())
     };
     for id in 1..=3 {
-        // The leader goes when the quorum is mixed, whatever it stands on, and at the end.
+        // Kill the leader once for each mix of I/O engines, including the final one below.
         replace_leader(&mut voters)?;
         voters.stop(id)?;
         voters.set(id, "io.engine=threads")?;
@@ -171,7 +171,7 @@ pub fn voters_change_over_to_threads_under_load_and_lose_nothing() -> TestResult
     stop_and_compare(&mut voters)
 }
 
-/// A voter that was killed comes back by `quorate dev --only`.
+/// Also restarts a killed voter with `quorate dev --only` under the same seccomp filter.
 pub fn dev_runs_where_io_uring_is_forbidden() -> TestResult {
     let forbid = |command: &mut Command| Filter::forbid(&IO_URING, libc::EPERM).apply_to(command);
     let dir = scratch_dir();
@@ -188,21 +188,21 @@ pub fn dev_runs_where_io_uring_is_forbidden() -> TestResult {
     load.wait_for_acks(200);
     let mut only = Command::new(QUORATE);
     only.args(["dev", "--only", &old.id.to_string(), "--dir"]);
-    only.arg(dir.path().join("data")).stderr(Stdio::null());
+    only.arg(dir.path().join("data"));
     forbid(&mut only);
-    let (mut only, mut command) = (only.spawn()?, only);
-    wait_for("the voter that was killed is ready", s(60), || {
-        // The killed process keeps its directory locked until its last write has ended.
-        if only.try_wait().ok()?.is_some() {
-            only = command.spawn().ok()?;
-        }
+    // The killed process keeps its directory locked until its last write has completed.
+    wait_for("the killed voter exits", || {
+        (!old.process.is_running()).then_some(())
+    });
+    let mut restarted = cluster()?;
+    let id = old.id as i32;
+    restarted.spawn(id, &mut only)?;
+    restarted.wait_for("the voter that was killed is ready", || {
         let ready = get(&old.admin_address, "/readyz").ok()?;
         (ready.status == 200).then_some(())
-    });
-    assert!(!has_io_uring(only.id()));
+    })?;
+    assert!(!has_io_uring(restarted.process(id).expect("it runs")));
     load.finish()
         .assert_all_kept(&read_all(&addresses.join(",")));
-    only.kill()?;
-    only.wait()?;
     Ok(())
 }

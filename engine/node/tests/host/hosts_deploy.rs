@@ -1,10 +1,11 @@
-//! The files of docs/deploy: a node lives under the seccomp profile, on either engine, and systemd
-//! understands the unit.
+//! Tests of the files in docs/deploy. A node must run under the seccomp profile with either I/O
+//! engine, and systemd must accept the unit files.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Filter, QUORATE, TestResult, get, run, s, scratch_dir, skip, voter_list, voters,
+    Filter, QUORATE, TestResult, WAIT_LIMIT, fault_voters, fixed_voter, get, run, scratch_dir,
+    skip, voter_list,
 };
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ macro_rules! numbers {
     };
 }
 
-/// The numbers of all calls that the profile names and this architecture has.
+/// Returns the number of each system call in the seccomp profile that this architecture has.
 fn numbers() -> BTreeMap<&'static str, libc::c_long> {
     let everywhere = numbers![
         SYS_accept,
@@ -173,7 +174,7 @@ fn numbers() -> BTreeMap<&'static str, libc::c_long> {
     everywhere.into_iter().chain(here).collect()
 }
 
-/// Calls that newer architectures never had.
+/// Legacy system calls that exist on x86-64 but not on newer architectures.
 const X86_ONLY: &[&str] = &[
     "access",
     "arch_prctl",
@@ -196,7 +197,7 @@ fn profile() -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// The names that the profile allows.
+/// Returns the names of the system calls that the seccomp profile allows.
 fn allowed(profile: &Value) -> Vec<&str> {
     let groups = profile["syscalls"].as_array().expect("groups");
     let names = groups.iter().flat_map(|group| {
@@ -232,7 +233,7 @@ pub fn the_profile_is_well_formed_and_names_real_calls_once() -> TestResult {
     Ok(())
 }
 
-/// The profile as a filter for this machine.
+/// Builds a seccomp filter that kills the process on any system call outside the profile.
 pub fn filter() -> Filter {
     let (profile, numbers) = (profile(), numbers());
     let names = allowed(&profile);
@@ -245,7 +246,9 @@ pub fn filter() -> Filter {
 
 pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
     let filter = filter();
-    let mut voters = voters(3)
+    // This covers `format` and `server`. The Kubernetes test runs `start` under the profile.
+    let mut voters = fault_voters(3)
+        .formatted()
         .setting("internal.metadata.log.segment.bytes=262144")
         .setting_of(
             1,
@@ -258,13 +261,13 @@ pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
         )
         .prepare(move |command| filter.apply_to(command))
         .format()?;
-    // By name, so that the C library's look-ups are under it too.
+    // Use host names, so that the C library's resolver also runs under the profile.
     let list = voter_list(&voters, &[1, 2, 3]).replace("127.0.0.1", "localhost");
     for id in 1..=3 {
         voters.set(id, &format!("controller.quorum.voters={list}"))?;
     }
     voters.start_all()?;
-    // Enough for several segments: created ahead, sealed, renamed.
+    // Append enough to preallocate, seal and rename several segments.
     for round in 0..4 {
         voters.append(&format!("{round} {}\n", "x".repeat(1000)).repeat(300))?;
     }
@@ -287,15 +290,15 @@ pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
     Ok(voters.stop_all()?)
 }
 
-/// A node replaces its files of users and rules in the same way.
+/// Also covers the node, which replaces its user and ACL files in the same way as `user add`.
 pub fn a_file_of_users_is_replaced_under_the_profile() -> TestResult {
-    let voter = voters(1).format()?;
+    let voter = fixed_voter().format()?;
     for name in ["first", "second"] {
         let mut add = Command::new(QUORATE);
         add.args(["user", "add", name, "--file"])
             .arg(voter.data_dir(1).join("users.txt"));
         filter().apply_to(&mut add);
-        run(add, "a password\n", s(30)).expect_success();
+        run(add, "a password\n", WAIT_LIMIT).expect_success();
     }
     let users = fs::read_to_string(voter.data_dir(1).join("users.txt"))?;
     assert!(users.contains("first") && users.contains("second"));
@@ -320,7 +323,7 @@ pub fn systemd_understands_the_unit() -> TestResult {
         fs::write(&path, installed).expect("a unit");
         let mut verify = Command::new("systemd-analyze");
         verify.args(["verify", "--man=no"]).arg(&path);
-        let verified = run(verify, "", s(60));
+        let verified = run(verify, "", WAIT_LIMIT);
         assert!(verified.status.success(), "{verified:?}");
         let complaints = verified.stderr.lines().filter(|line| line.contains(&file));
         assert_eq!(complaints.collect::<Vec<_>>(), [""; 0]);

@@ -1,14 +1,14 @@
-//! A small host: a user without rights, little memory to lock, disks with other sectors.
+//! Tests on restricted hosts: an unprivileged user, low resource limits, and different sector
+//! sizes.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Filter, Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, RawClient, TestResult, assert_refused, batch,
-    limit_file_size, limit_locked_memory, read_all, run, s, scratch_dir, server_command, skip,
-    succeeds, voter, voters, wait_for_log,
+    Filter, Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, RawClient, TestResult, WAIT_LIMIT,
+    assert_refused, batch, fault_voters, fixed_voter, limit_file_size, limit_locked_memory,
+    read_all, run, scratch_dir, server_command, skip, succeeds, voter,
 };
 use quorate_storage::check_data_dir;
-use quorate_testbed::Voters;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -17,14 +17,15 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// A user without any rights, `nobody` on most systems.
+/// The id of an unprivileged user, which is `nobody` on most systems.
 const NOBODY: u32 = 65_534;
-/// The limit that most systems give a user.
+/// The default `RLIMIT_MEMLOCK` of most systems.
 const LOCKED_BYTES: u64 = 8 << 20;
 
 const SEGMENT: u64 = 1 << 20;
 
-/// A directory on a disk in which anybody may work: the builder's own may be closed to others.
+/// Creates a world-writable directory on a disk. It tries several places, because other users may
+/// have no access to the build directory.
 fn public_dir() -> Option<TempDir> {
     for root in [env!("CARGO_TARGET_TMPDIR"), "/var/tmp", "/tmp"] {
         let open = |dir: &Path| {
@@ -43,7 +44,7 @@ fn public_dir() -> Option<TempDir> {
     None
 }
 
-/// A line of /proc/<pid>/<file> without its first word.
+/// Returns the rest of the line in `/proc/<pid>/<file>` that begins with `start`.
 fn proc_line(pid: u32, file: &str, start: &str) -> String {
     let text = fs::read_to_string(format!("/proc/{pid}/{file}")).expect("a process");
     let line = text.lines().find(|line| line.starts_with(start));
@@ -58,11 +59,10 @@ pub fn three_servers_of_a_user_without_rights_live_with_8_mib_of_locked_memory()
         return skip("no directory on a disk in which another user may work");
     };
     let copy = dir.path().join("quorate");
-    // By another process: a child that a test beside this one starts would inherit the open file,
-    // and as long as it is open for writing nobody can execute it.
+    // Copy in a separate process. Otherwise a concurrent test's child could inherit the open file,
+    // and a file cannot be executed while it is open for writing.
     succeeds(Command::new("cp").arg(QUORATE).arg(&copy))?;
-    let mut voters = Voters::of(3)
-        .among_few()
+    let mut voters = fault_voters(3)
         .program(copy)
         .directory(dir.path())
         .setting("io.engine=uring\nquorate.cores=split\nquorate.client.loops=2")
@@ -71,7 +71,7 @@ pub fn three_servers_of_a_user_without_rights_live_with_8_mib_of_locked_memory()
             limit_locked_memory(command, LOCKED_BYTES);
         })
         .start()?;
-    // The client is as limited as the nodes.
+    // The client runs with the same limits as the nodes.
     voters.append("a line\n")?;
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
@@ -91,19 +91,19 @@ pub fn three_servers_of_a_user_without_rights_live_with_8_mib_of_locked_memory()
     Ok(())
 }
 
-/// What a kernel that counts rings against RLIMIT_MEMLOCK answers to a node that may lock 64 KiB:
-/// small rings can be opened, and large ones cannot. Not every kernel counts them.
+/// Emulates a kernel that charges rings to an `RLIMIT_MEMLOCK` of 64 KiB, so that only small rings
+/// can be created. It needs a seccomp filter because not every kernel charges them.
 pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limit() -> TestResult {
     let (small, large) = (64 << 10, 1024);
     let lacks_memory = Filter::forbid_from(libc::SYS_io_uring_setup, large, libc::ENOMEM);
-    let mut voter = voters(1)
+    let mut voter = voter()
         .setting("quorate.cores=split\nquorate.client.loops=2")
         .prepare(move |command| {
             limit_locked_memory(command, small);
             lacks_memory.apply_to(command);
         })
         .start()?;
-    wait_for_log(&voter, 1, &["io.engine=threads"]);
+    voter.wait_for_log(1, &["io.engine=threads"]);
     let log = voter.log(1);
     let mut warnings = log
         .lines()
@@ -119,7 +119,7 @@ pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limi
     assert_eq!(warnings.next(), None, "once for all rings");
     voter.stop(1)?;
 
-    // Whoever insists on io_uring is told the same and has no node.
+    // With `io.engine=uring`, the node must name the same limit and refuse to start.
     voter.set(1, "io.engine=uring")?;
     voter.start(1)?;
     assert_eq!(voter.wait_for_end(1)?.code(), Some(1));
@@ -130,10 +130,10 @@ pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limi
     Ok(())
 }
 
-/// By default the kernel ends a process at such a limit by SIGXFSZ, without a word.
+/// Covers `RLIMIT_FSIZE`, at which the kernel by default kills a process silently with SIGXFSZ.
 pub fn a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost() -> TestResult {
     let segment = format!("internal.metadata.log.segment.bytes={SEGMENT}");
-    let mut voter = voters(1).setting(segment).format()?;
+    let mut voter = fixed_voter().setting(segment).format()?;
     let config = voter.config(1).to_owned();
     let start_limited = || {
         let mut command = server_command(&config);
@@ -144,7 +144,7 @@ pub fn a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost() -> Tes
 
     voter.start_all()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    client.wait_for_responses(s(20))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     let mut append = || client.produce(&batch(b"a value"));
     assert_eq!(append()?.error, 0);
     let pid = Pid::from_raw(voter.process(1).expect("it runs") as i32);

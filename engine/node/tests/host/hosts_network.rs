@@ -1,13 +1,14 @@
-//! Addresses of every kind: IPv6, names that come late, names that move, resolvers that hang.
+//! Tests of IPv6, of host names that appear late or change their address, and of a hung resolver.
 //!
-//! Names are given by a hosts file of the test's own, bound over /etc/hosts in a mount namespace
-//! that only the processes under test are in.
+//! Names come from a private hosts file. It is bind-mounted over /etc/hosts in a mount namespace
+//! that contains only the processes under test.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    QUORATE, RawClient, TestResult, batch, get, quorate, run, s, scratch_dir, skip, voter,
-    voter_list, voters, wait_for, write_program,
+    FailureDetection, QUORATE, RawClient, TestResult, WAIT_LIMIT, batch, fault_voters, fixed_voter,
+    fixed_voters, get, quorate, run, s, scratch_dir, skip, voter, voter_list, wait_for,
+    write_program,
 };
 use quorate_testbed::Voters;
 use std::fs;
@@ -20,7 +21,7 @@ pub fn a_quorum_lives_on_ipv6() -> TestResult {
     if let Err(error) = TcpListener::bind("[::1]:0") {
         return skip(&format!("this host has no IPv6 loopback address ({error})"));
     }
-    let mut voters = voters(3).format()?;
+    let mut voters = fault_voters(3).configure()?;
     let list = voter_list(&voters, &[1, 2, 3]).replace("127.0.0.1", "[::1]");
     for id in 1..=3 {
         let (client, peer) = (voters.port(id), voters.port(id) + 100);
@@ -41,7 +42,7 @@ pub fn a_quorum_lives_on_ipv6() -> TestResult {
 }
 
 pub fn a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6() -> TestResult {
-    let mut voter = voter().format()?;
+    let mut voter = voter().configure()?;
     let (client, peer) = (voter.port(1), voter.port(1) + 100);
     let listeners = format!(
         "listeners=CLIENT://:{client},CONTROLLER://:{peer}\n\
@@ -53,24 +54,24 @@ pub fn a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6() -> TestResult {
     if TcpListener::bind("[::1]:0").is_ok() {
         let address = format!("[::1]:{client}");
         let describe = ["quorum", "describe", "--bootstrap-server", &address];
-        quorate(&describe, "", s(20)).expect_success();
+        quorate(&describe, "", WAIT_LIMIT).expect_success();
     }
     Ok(())
 }
 
-/// Where names lead, for the processes of its program.
+/// Private name resolution for the processes that [`Names::program`] starts.
 struct Names {
     dir: PathBuf,
 }
 
 impl Names {
-    /// Files to bind over /etc/hosts and /etc/resolv.conf, no name in them; and a program that runs
-    /// the one under test with them. An error says why there are no namespaces here.
+    /// Creates replacements for /etc/hosts and /etc/resolv.conf, and a script that runs `quorate`
+    /// with them. Returns the reason if this host provides no mount namespace.
     fn new(dir: &Path) -> Result<Self, String> {
         let names = Self { dir: dir.into() };
         names.set(&[]);
         names.set_resolver("127.0.0.1");
-        // A user namespace makes up for a user's missing rights.
+        // An unprivileged user needs a user namespace to be allowed to mount.
         let user = match rustix::process::getuid().is_root() {
             true => "",
             false => "--map-root-user",
@@ -101,7 +102,7 @@ impl Names {
         self.dir.join("with-names")
     }
 
-    /// Writes the hosts file in place, since a mount is of the file and not of its name.
+    /// Rewrites the hosts file in place, because a bind mount refers to the inode, not to the path.
     fn set(&self, names: &[(i32, &str)]) {
         let line = |(id, address): &(i32, &str)| format!("{address} {}\n", name(*id));
         let lines: String = names.iter().map(line).collect();
@@ -119,14 +120,14 @@ fn name(id: i32) -> String {
     format!("voter-{id}.quorate.test")
 }
 
-/// Whether a node says that it is ready; it must say something.
+/// Returns whether a node reports that it is ready. Panics if the node does not respond.
 fn is_ready(voters: &Voters, id: i32) -> bool {
     let answered = get(&voters.admin_address(id), "/readyz").expect("an answer");
     assert!(matches!(answered.status, 200 | 503), "{answered:?}");
     answered.status == 200
 }
 
-/// Has a voter listen on `address`, by which it is found under its name.
+/// Configures a voter to listen on `address` and to advertise its host name.
 fn listen_on(voters: &mut Voters, id: i32, address: &str) -> TestResult {
     let (client, peer, name) = (voters.port(id), voters.port(id) + 100, name(id));
     let listeners = format!(
@@ -137,12 +138,17 @@ fn listen_on(voters: &mut Voters, id: i32, address: &str) -> TestResult {
     Ok(())
 }
 
-/// Three voters that know each other by name; voter N listens on 127.0.0.N.
+/// Formats three voters that address each other by host name. Voter N listens on 127.0.0.N.
 fn voters_by_name(names: &Names) -> TestResult<Voters> {
     let debug = |command: &mut Command| {
         command.env("RUST_LOG", "quorate=debug");
     };
-    let mut voters = voters(3).program(names.program()).prepare(debug).format()?;
+    // Unlike `quorate start`, fixed voters elect their first leader while one of them is missing.
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .program(names.program())
+        .prepare(debug)
+        .format()?;
     let voter = |id| format!("{id}@{}:{}", name(id), voters.port(id) + 100);
     let list = [1, 2, 3].map(voter).join(",");
     for id in 1..=3 {
@@ -165,8 +171,8 @@ pub fn names_that_come_late_or_move_are_found() -> TestResult {
         voters.start(id)?;
     }
     for id in 1..=3 {
-        wait_for("each server has asked for names in vain", s(30), || {
-            // A line for each of the two other voters.
+        wait_for("each server has asked for names in vain", || {
+            // The node logs one line for each of the two other voters.
             let log = voters.log(id);
             let failed = log.matches("cannot resolve its host name").count();
             (failed >= 2).then_some(())
@@ -181,11 +187,11 @@ pub fn names_that_come_late_or_move_are_found() -> TestResult {
     let first = voters.leader()?;
     println!("a leader {:?} after the names came", resolvable.elapsed());
 
-    wait_for("all are ready", s(20), || {
+    wait_for("all are ready", || {
         (1..=3).all(|id| is_ready(&voters, id)).then_some(())
     });
 
-    // A follower moves; the others look its name up again.
+    // Move a follower to a new address, so that the others must resolve its name again.
     let moved = 1 + first.leader_id % 3;
     voters.stop(moved)?;
     let new_address = format!("127.0.0.1{moved}");
@@ -195,7 +201,7 @@ pub fn names_that_come_late_or_move_are_found() -> TestResult {
     names.set(&elsewhere);
     voters.restart(moved)?;
 
-    // And when the leader dies, only the two that are left can elect another: they find each other.
+    // The two survivors can only elect a leader if they reach each other.
     voters.kill(first.leader_id)?;
     let second = voters.leader_after(first.leader_epoch)?;
     assert_ne!(second.leader_id, first.leader_id);
@@ -205,7 +211,7 @@ pub fn names_that_come_late_or_move_are_found() -> TestResult {
 
 pub fn a_resolver_that_hangs_holds_nobody_up() -> TestResult {
     let dir = scratch_dir();
-    // Takes questions and never answers.
+    // This resolver receives queries and never responds.
     let resolver = match UdpSocket::bind("127.0.0.253:53") {
         Ok(resolver) => resolver,
         Err(error) => return skip(&format!("no resolver can be put on port 53 ({error})")),
@@ -221,10 +227,11 @@ pub fn a_resolver_that_hangs_holds_nobody_up() -> TestResult {
     voters.start(2)?;
     let leader = voters.leader()?;
     resolver.set_nonblocking(true)?;
-    wait_for("somebody asks for the third name", s(20), || {
+    wait_for("somebody asks for the third name", || {
         resolver.recv(&mut [0; 512]).ok()
     });
-    // Each would take 5 s if it waited for a look-up. A busy machine delays some, but not most.
+    // An append that waited for a lookup would take 5 s. The median ignores the few appends that a
+    // busy machine delays.
     let append = |_| -> TestResult<_> {
         let start = Instant::now();
         voters.append("a line\n")?;
@@ -236,13 +243,14 @@ pub fn a_resolver_that_hangs_holds_nobody_up() -> TestResult {
     assert!(times[times.len() / 2] < s(4), "appends took {times:?}");
     let last = voters.leader()?;
     assert_eq!(last.leader_epoch, leader.leader_epoch, "no election");
-    // The third is found when its name is there, though questions for it still hang.
+    // The third voter must be reached once its name exists, although earlier queries still hang.
     names.set(&ALL);
     voters.restart(3)?;
     Ok(())
 }
 
-/// One listener asks for a login, so each socket must have the rules of its own listener.
+/// Includes a listener that requires a login, to check that each socket gets the security settings
+/// of its own listener.
 pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestResult {
     let dir = scratch_dir();
     let names = match (Names::new(dir.path()), TcpListener::bind("[::1]:0")) {
@@ -253,7 +261,7 @@ pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestRe
         dir.path().join("hosts"),
         "::1 localhost\n127.0.0.1 localhost\n",
     )?;
-    let mut voter = voter().program(names.program()).format()?;
+    let mut voter = fixed_voter().program(names.program()).format()?;
     let (client, peer) = (voter.port(1), voter.port(1) + 100);
     let (login, admin) = (voter.free_port(0), voter.admin_port(1));
     voter.set(
@@ -266,7 +274,7 @@ pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestRe
     let mut add = Command::new(QUORATE);
     add.args(["user", "add", "one", "--file"])
         .arg(voter.data_dir(1).join("users.txt"));
-    run(add, "a password\n", s(30)).expect_success();
+    run(add, "a password\n", WAIT_LIMIT).expect_success();
     voter.start_all()?;
     for host in ["127.0.0.1", "[::1]"] {
         let append = |port| {
@@ -277,14 +285,14 @@ pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestRe
         assert_eq!(append(client)?.error, 0);
         assert!(append(login).is_err(), "an append without a login");
         let controller = format!("--bootstrap-controller={host}:{peer}");
-        quorate(&["quorum", "describe", &controller], "", s(60)).expect_success();
+        quorate(&["quorum", "describe", &controller], "", WAIT_LIMIT).expect_success();
         for (name, port) in [
             ("CLIENT", client),
             ("CONTROLLER", peer),
             ("SASL_PLAINTEXT", login),
         ] {
             let line = format!("listener {name} on {host}:{port}");
-            wait_for(&line, s(20), || voter.log(1).find(&line));
+            voter.wait_for_log(1, &[&line]);
         }
         assert_eq!(get(&format!("{host}:{admin}"), "/livez")?.status, 200);
     }

@@ -1,12 +1,11 @@
-//! A leader whose disk falls behind those of the others hands over, and says why.
+//! Checks that a leader with a slower disk than its followers transfers leadership and logs why.
 //!
-//! Its disk is a loop device that the kernel slows down (blkio controller of cgroup v1). Needs
-//! root.
+//! The disk is a loop device that the blkio controller of cgroup v1 throttles, which needs root.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Kind, Load, LoopDisk, TestResult, read_all, scratch_dir, skip, voters, wait_for_log,
+    FailureDetection, Kind, Load, LoopDisk, TestResult, read_all, scratch_dir, skip, voters,
 };
 use std::fs;
 use std::io;
@@ -14,12 +13,12 @@ use std::os::unix::fs::MetadataExt;
 
 const RULES: &str = "/sys/fs/cgroup/blkio/blkio.throttle.write_iops_device";
 
-/// A disk that takes so few writes a second, until this value is dropped.
-struct Slowed {
+/// A limit on a disk's writes per second, which is lifted when this value is dropped.
+struct Throttle {
     device: String,
 }
 
-impl Slowed {
+impl Throttle {
     fn new(disk: &LoopDisk, writes_per_s: u32) -> io::Result<Self> {
         let number = fs::metadata(disk.at())?.dev();
         let device = format!(
@@ -32,7 +31,7 @@ impl Slowed {
     }
 }
 
-impl Drop for Slowed {
+impl Drop for Throttle {
     fn drop(&mut self) {
         fs::write(RULES, format!("{} 0", self.device)).expect("a rule that can be taken back");
     }
@@ -49,25 +48,24 @@ pub fn a_leader_whose_disk_falls_behind_hands_over() -> TestResult {
         Err(error) => return skip(&format!("no loop devices ({error})")),
     };
     let mut voters = voters(3)
+        .detection(FailureDetection::Fixed)
+        // The empty value restores the default threshold for a slow disk.
+        .setting("quorum.leader.slow.disk.ms=")
         .setting("internal.metadata.log.segment.bytes=4194304\nquorum.leader.term.min.ms=1000");
     for (id, disk) in (1..).zip(&disks) {
         let log_dir = format!("metadata.log.dir={}", disk.data_dir().display());
         voters = voters.setting_of(id, log_dir);
     }
     let voters = voters.start()?;
-    let slow = voters.leader()?;
     let load = Load::start(&voters.bootstrap(), 1);
     load.wait_for_acks(100);
 
-    let slowed = Slowed::new(&disks[slow.leader_id as usize - 1], 20)?;
+    let slow = voters.leader()?;
+    let throttle = Throttle::new(&disks[slow.leader_id as usize - 1], 20)?;
     let next = voters.leader_after(slow.leader_epoch)?;
     assert_ne!(next.leader_id, slow.leader_id);
-    wait_for_log(
-        &voters,
-        slow.leader_id,
-        &["the disks of the others are faster"],
-    );
-    drop(slowed);
+    voters.wait_for_log(slow.leader_id, &["the disks of the others are faster"]);
+    drop(throttle);
     load.wait_for_acks(100);
     load.finish()
         .assert_all_kept(&read_all(&voters.bootstrap()));

@@ -1,13 +1,12 @@
-//! System calls that a signal interrupts (EINTR) are made again: nothing is wrong with the disk.
+//! Checks that the node retries a system call after EINTR instead of reporting a disk failure.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{QUORATE, TestResult, s, scratch_dir, skip, wait_for, write_program};
-use quorate_testbed::Voters;
+use crate::common::{QUORATE, TestResult, scratch_dir, skip, voter, wait_for, write_program};
 use std::fs;
 use std::process::Command;
 
-/// The calls that Linux may interrupt and that storage makes by itself.
+/// The interruptible system calls that the storage layer makes directly.
 const CALLS: [&str; 4] = ["fallocate", "flock", "ftruncate", "statfs"];
 
 pub fn interrupted_calls_are_made_again_and_the_disk_is_no_failed_one() -> TestResult {
@@ -19,22 +18,22 @@ pub fn interrupted_calls_are_made_again_and_the_disk_is_no_failed_one() -> TestR
     let dir = scratch_dir();
     let trace = dir.path().join("trace");
     let calls = CALLS.join(",");
-    // The server is the child, and strace stands beside it. Every second call of a thread fails.
+    // With -D, the node remains the test's child. Every second call in each thread fails.
     let inject = format!("inject={calls}:error=EINTR:when=1+2");
     let script = format!(
         "case $1 in\n\
-         server) exec strace -D -f -qq -e trace={calls} -e {inject} -o {} {QUORATE} \"$@\" ;;\n\
+         start) exec strace -D -f -qq -e trace={calls} -e {inject} -o {} {QUORATE} \"$@\" ;;\n\
          *) exec {QUORATE} \"$@\" ;;\n\
          esac",
         trace.display()
     );
     let program = dir.path().join("interrupted");
     write_program(&program, &script)?;
-    let mut voter = Voters::of(1).program(program).start()?;
+    let mut voter = voter().program(program).start()?;
     voter.append("one\n")?;
     voter.stop(1)?;
     for call in CALLS {
-        wait_for(call, s(20), || {
+        wait_for(call, || {
             let trace = fs::read_to_string(&trace).ok()?;
             let interrupted = |line: &str| line.contains(call) && line.contains("EINTR");
             trace.lines().any(interrupted).then_some(())

@@ -1,6 +1,8 @@
-//! The raft loop does not wait for the journal of ext4. Needs root.
+//! Checks that the raft loop never blocks on the ext4 journal. The test needs root.
 
-use crate::common::{Kind, LoopDisk, TestResult, pause, run, s, scratch_dir, skip, voters};
+use crate::common::{
+    FailureDetection, Kind, LoopDisk, TestResult, WAIT_LIMIT, pause, run, scratch_dir, skip, voters,
+};
 
 pub fn followers_commit_while_the_journal_of_the_leader_stands_still() -> TestResult {
     let dir = scratch_dir();
@@ -10,17 +12,20 @@ pub fn followers_commit_while_the_journal_of_the_leader_stands_still() -> TestRe
     };
     let disk = LoopDisk::new(below.at(), "disk", Kind::Ext4)?;
     let settings = "internal.metadata.log.segment.bytes=4194304\nquorate.cores=fused\n\
-                    quorum.leader.slow.disk.ms=0";
-    let voters = voters(3).setting(settings).flush_method("parallel");
+                    log.flush.method=parallel";
+    let voters = voters(3)
+        .detection(FailureDetection::Fixed)
+        .setting(settings);
     let voters = voters.data_dir(1, &disk.data_dir()).start()?;
     if voters.leader()?.leader_id != 1 {
         voters.wait_until_caught_up(1)?;
-        run(voters.transfer(1), "", s(30)).expect_success();
+        run(voters.transfer(1), "", WAIT_LIMIT).expect_success();
     }
     let epoch = voters.leader()?.leader_epoch;
     voters.append("first\n")?;
     let _frozen = below.freeze();
-    // The journal begins its commit after 5 s, and holds the block with the file's time.
+    // Elapsed time is the input here. After 5 s, ext4 starts a journal commit, which locks the
+    // block that holds the segment's modification time.
     (0..140).for_each(|_| pause(std::time::Duration::from_millis(50)));
     voters.append("second\n")?;
     assert_eq!(voters.leader()?.leader_epoch, epoch);

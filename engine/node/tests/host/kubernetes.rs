@@ -1,7 +1,8 @@
-//! docs/deploy/kubernetes.yaml fits the schemas, and the commands of its pods form a quorum.
+//! Checks that docs/deploy/kubernetes.yaml matches the Kubernetes schemas, and that the commands of
+//! its pods form a quorum.
 
-use crate::common::{QUORATE, Started, TestResult, get, s, scratch_dir, skip};
-use crate::hosts_deploy::{deploy, filter};
+use crate::common::{QUORATE, Started, TestResult, get, scratch_dir, skip};
+use crate::host::hosts_deploy::{deploy, filter};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -39,7 +40,7 @@ fn text(value: &Yaml) -> &str {
     value.as_str().expect("a text")
 }
 
-/// Ports of 127.0.0.1 stand for each pod, and a folder for each volume.
+/// Runs each pod as a local process, with its own ports and a directory as its volume.
 pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestResult {
     let objects = YamlLoader::load_from_str(&fs::read_to_string(deploy("kubernetes.yaml"))?)?;
     let object = |kind| {
@@ -111,7 +112,7 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
             .flat_map(|pod| PROBES.map(|probe| (pod, probe)))
         {
             let path = text(&container[probe]["httpGet"]["path"]);
-            nodes.wait(probe, s(60), || {
+            nodes.wait_for(probe, || {
                 get(&nodes.admin(pod), path)
                     .ok()
                     .filter(|got| got.status == 200)
@@ -122,7 +123,7 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
     nodes.put("color", "blue");
     nodes.wait_for_voters();
 
-    // A pod loses its volume, and the manual's command makes it a voter again.
+    // After a pod has lost its volume, the documented command must make it a voter again.
     pods.clone().for_each(|pod| nodes.kill(pod));
     fs::remove_dir_all(nodes.dir(0))?;
     start_all(&mut nodes);

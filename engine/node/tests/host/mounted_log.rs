@@ -1,16 +1,17 @@
-//! Mounts that cannot keep a log: a tmpfs on the folder of the log, and a disk without barriers.
+//! Tests of mounts that are not durable: a tmpfs over the log directory, and a disk without write
+//! barriers.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, TestResult, assert_refused, format, run, scratch_dir,
-    skip, succeeds, voter,
+    Kind, LoopDisk, QUORATE, REFUSAL_LIMIT, TestResult, assert_refused, fixed_voter, format, run,
+    scratch_dir, skip, succeeds,
 };
 use std::fs;
 use std::process::Command;
 
 pub fn a_log_under_a_mounted_tmpfs_is_refused() -> TestResult {
-    let voter = voter().configure()?;
+    let voter = fixed_voter().configure()?;
     let log = voter.log_dir(1);
     fs::create_dir_all(&log)?;
     let mounted = |then: &str| {
@@ -48,7 +49,7 @@ pub fn a_mount_without_barriers_gets_one_warning() -> TestResult {
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
     };
     let segment = "internal.metadata.log.segment.bytes=1048576";
-    let mut voter = voter()
+    let mut voter = fixed_voter()
         .setting(segment)
         .data_dir(1, &disk.data_dir())
         .start()?;

@@ -1,8 +1,8 @@
-//! A node as systemd, a container and `top` see it.
+//! Tests of how a node appears to systemd, to a container runtime and to `top`.
 
 use crate::common::{
-    QUORATE, Running, TestResult, s, scratch_dir, skip, succeeds, voter, voters, wait_for,
-    wait_for_log, write_program,
+    QUORATE, Running, TestResult, WAIT_LIMIT, fault_voters, fixed_voter, s, scratch_dir, skip,
+    succeeds, voter, wait_for, write_program,
 };
 use rustix::process::Signal;
 use std::net::TcpStream;
@@ -11,7 +11,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 use std::{fs, iter, thread};
 
-/// Suspends the raft thread of a child until the calling thread ends. Whether that is allowed.
+/// Suspends the raft thread of a child process until the calling thread exits. Returns `false` if
+/// ptrace is not permitted.
 #[allow(unsafe_code)]
 fn suspend_raft_thread(pid: u32) -> TestResult<bool> {
     let mut threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
@@ -37,19 +38,19 @@ pub fn the_watchdog_is_fed_only_while_the_raft_loop_turns() -> TestResult {
         let count = systemd.recv(&mut bytes).ok()?;
         Some(String::from_utf8_lossy(&bytes[..count]).into_owned())
     };
-    let mut voters = voters(3)
+    let mut voters = fault_voters(3)
         .prepare(move |command| {
             command
                 .env("NOTIFY_SOCKET", &path)
                 .env("WATCHDOG_USEC", "200000")
                 .env_remove("WATCHDOG_PID");
         })
-        .format()?;
-    // One voter of three has no leader, and has started all the same.
+        .configure()?;
+    // A lone voter of three has no leader, but must still report that it has started.
     voters.start(1)?;
-    assert_eq!(next(s(60)).as_deref(), Some("READY=1\n"));
+    assert_eq!(next(WAIT_LIMIT).as_deref(), Some("READY=1\n"));
     TcpStream::connect(voters.address(1))?;
-    assert_eq!(next(s(20)).as_deref(), Some("WATCHDOG=1\n"));
+    assert_eq!(next(WAIT_LIMIT).as_deref(), Some("WATCHDOG=1\n"));
 
     let pid = voters.process(1).expect("it runs");
     let count = || iter::from_fn(|| next(s(2))).take(100).count();
@@ -59,7 +60,7 @@ pub fn the_watchdog_is_fed_only_while_the_raft_loop_turns() -> TestResult {
         return skip("the right to trace a child");
     };
     assert!(fed < 100, "the messages continue while the loop hangs");
-    assert_eq!(next(s(20)).as_deref(), Some("WATCHDOG=1\n"));
+    assert_eq!(next(WAIT_LIMIT).as_deref(), Some("WATCHDOG=1\n"));
     Ok(())
 }
 
@@ -75,18 +76,16 @@ pub fn sigterm_ends_a_node_that_opens_its_log_also_as_process_1() -> TestResult 
         (QUORATE.into(), (None, Some(15))),
         (contained, (Some(143), None)),
     ] {
-        let mut voter = voter().program(program).format()?;
-        // A read of a pipe without a writer never ends.
+        let mut voter = fixed_voter().program(program).format()?;
+        // The node blocks forever on a FIFO that has no writer.
         let state = voter.log_dir(1).join("quorum-state");
         succeeds(Command::new("mkfifo").arg(&state))?;
         voter.start(1)?;
-        wait_for("the start", s(30), || {
-            voter.log(1).find("admin listener on")
-        });
+        voter.wait_for_log(1, &["admin listener on"]);
         terminate(voter.process(1));
         let status = voter.wait_for_end(1)?;
         assert_eq!((status.code(), status.signal()), expected);
-        wait_for_log(&voter, 1, &["before its log is open"]);
+        voter.wait_for_log(1, &["before its log is open"]);
 
         fs::remove_file(state)?;
         voter.start_all()?;
@@ -96,7 +95,7 @@ pub fn sigterm_ends_a_node_that_opens_its_log_also_as_process_1() -> TestResult 
     Ok(())
 }
 
-/// Sends SIGTERM to the node, which is this process or its child.
+/// Sends SIGTERM to the node, which is either the process `pid` or its child.
 fn terminate(pid: Option<u32>) {
     let pid = pid.expect("it runs");
     let is_child = |id: &i32| {
@@ -110,7 +109,8 @@ fn terminate(pid: Option<u32>) {
     assert!(Running::new(child.unwrap_or(pid as i32)).signal(Signal::TERM));
 }
 
-/// The kernel counts threads in iowait only for the whole machine, so the node has many loops.
+/// Runs many loops so that they stand out, because the kernel only reports a machine-wide count of
+/// threads in iowait.
 pub fn idle_loops_do_not_count_as_iowait() -> TestResult {
     const LOOPS: usize = 12;
     let release = fs::read_to_string("/proc/sys/kernel/osrelease")?;
@@ -123,12 +123,12 @@ pub fn idle_loops_do_not_count_as_iowait() -> TestResult {
     let voter = voter()
         .setting(format!("quorate.client.loops={LOOPS}"))
         .start()?;
-    wait_for_log(&voter, 1, &["state changed"]);
+    voter.wait_for_log(1, &["state changed"]);
     if voter.log(1).contains("io.engine=threads") {
         return skip("io_uring and locked memory for all loops");
     }
     let mut low = 0;
-    wait_for("few threads in iowait", s(60), || {
+    wait_for("few threads in iowait", || {
         let stat = fs::read_to_string("/proc/stat").ok()?;
         let blocked = stat
             .lines()

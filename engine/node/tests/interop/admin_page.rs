@@ -1,21 +1,18 @@
-//! The page at `/` of the admin listener, in a real browser: what somebody sees of a quorum at
-//! work, without a leader, and of a node that is down.
+//! Tests the admin listener's web page in a real browser, with a working quorum, without a leader,
+//! and while the node is down.
 
 #![allow(clippy::disallowed_methods)] // tests have their own time
 
-use crate::common::{Browser, Load, TestResult, s, voters, wait_for};
-
-/// A page asks once a second, and elections take their time.
-const LIMIT: std::time::Duration = s(30);
+use crate::common::{Browser, FailureDetection, Load, TestResult, voters, wait_for};
 
 fn wait_for_text(browser: &Browser, selector: &str, words: &str) {
     let what = format!("{words:?} in {selector} (is {:?})", browser.text(selector));
-    wait_for(&what, LIMIT, || {
+    wait_for(&what, || {
         browser.text(selector).contains(words).then_some(())
     });
 }
 
-/// The texts of a column of the table of replicas.
+/// Returns the cell texts in one column of the replica table.
 fn column(browser: &Browser, number: usize) -> Vec<String> {
     let script = format!(
         "return [...document.querySelectorAll('#replicas td:nth-child({number})')]\
@@ -31,12 +28,12 @@ fn column(browser: &Browser, number: usize) -> Vec<String> {
 
 #[test]
 fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let leader = voters.leader()?.leader_id;
     let follower = leader % 3 + 1;
     let browser = Browser::start();
 
-    // At the leader, under load.
+    // Check the leader's page under load.
     let load = Load::start(&voters.bootstrap(), 2);
     browser.open(&format!("http://{}/", voters.admin_address(leader)));
     wait_for_text(&browser, "#badge", "ready");
@@ -44,17 +41,17 @@ fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
     wait_for_text(&browser, "#leader", "this node");
     wait_for_text(&browser, "#latency-name", "Commit latency");
     wait_for_text(&browser, "#latency", "99 %:");
-    wait_for("both followers follow, and hardly lag", LIMIT, || {
+    wait_for("both followers follow, and hardly lag", || {
         let following = column(&browser, 2);
         let following = following.iter().filter(|state| state.contains("follows"));
         (following.count() == 2 && column(&browser, 6).iter().any(|ago| ago.contains("ms ago")))
             .then_some(())
     });
-    wait_for("both lines are plotted", LIMIT, || {
+    wait_for("both lines are plotted", || {
         let paths = "return document.querySelectorAll('#latency-plot path').length;";
         (browser.run(paths).as_u64() >= Some(2)).then_some(())
     });
-    wait_for("some seconds of history", LIMIT, || {
+    wait_for("some seconds of history", || {
         (browser.run("return state.samples.length;").as_u64() > Some(8)).then_some(())
     });
     browser.picture("leader-light");
@@ -71,19 +68,19 @@ fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
     browser.resize(1160, 1060);
     assert_eq!(browser.complaints(), Vec::<String>::new());
 
-    // At a follower: what the leader knows is shown there as well.
+    // A follower's page must also show the leader's view of the quorum.
     browser.open(&format!("http://{}/", voters.admin_address(follower)));
     wait_for_text(&browser, "#leader", &format!("node {leader}"));
     wait_for_text(&browser, "#view", "as the leader sees them");
     wait_for_text(&browser, "#latency-name", "Flush latency");
-    wait_for("every log end is known", LIMIT, || {
+    wait_for("every log end is known", || {
         let ends = column(&browser, 4);
         (ends.len() == 3 && ends.iter().all(|end| end != "-")).then_some(())
     });
     browser.picture("follower");
     assert_eq!(load.finish().failed, Vec::<String>::new());
 
-    // Without a majority.
+    // Check the page after the majority is lost.
     voters.kill_all(&voters.others(follower))?;
     wait_for_text(&browser, "#badge", "not ready");
     wait_for_text(
@@ -96,14 +93,14 @@ fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
     browser.picture("no-leader");
     assert_eq!(browser.complaints(), Vec::<String>::new());
 
-    // Down: what was known is still there to be read.
+    // While the node is down, the page must keep showing the last known state.
     voters.kill(follower)?;
     wait_for_text(&browser, "#badge", "no response");
     wait_for_text(&browser, "#notice", "does not respond");
     assert_eq!(column(&browser, 1).len(), 3);
     browser.picture("down");
 
-    // And back again, by itself.
+    // The page must reconnect without a reload.
     voters.start(follower)?;
     wait_for_text(&browser, "#badge", "not ready");
     Ok(())

@@ -1,18 +1,19 @@
-//! Applications that end if a commit fails. They run through kills and graceful stops of leaders.
+//! Checks that applications which exit on a failed offset commit survive when leaders are killed or
+//! stopped.
 
-use crate::common::{TOPIC, TestResult, read_all, voters};
-use crate::group::{wait_for_commit, wait_for_members};
-use crate::program::Program;
-use crate::toolchain::Toolchain;
+use crate::common::{TOPIC, TestResult, fault_voters, read_all};
+use crate::interop::group::{wait_for_commit, wait_for_members};
+use crate::interop::program::Program;
+use crate::interop::toolchain::Toolchain;
 
 fn outlive_ten_leaders(toolchain: Toolchain, program: &str) -> TestResult {
     let tools = toolchain.prepare();
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let mut application = Program::start(tools.command(program), &["commit", &bootstrap, TOPIC]);
     let member = wait_for_members(&voters, "readers", 1);
     for round in 0..10 {
-        // The application is in the middle of these records when its coordinator goes.
+        // The application is still processing these records when it loses its coordinator.
         voters.append(
             &(0..50)
                 .map(|number| format!("{round}-{number}\n"))
@@ -26,7 +27,6 @@ fn outlive_ten_leaders(toolchain: Toolchain, program: &str) -> TestResult {
         }
         voters.leader_after(old.leader_epoch)?;
         voters.restart(old.leader_id)?;
-        voters.wait_until_caught_up(old.leader_id)?;
     }
     let log = read_all(&bootstrap);
     application.wait_for_lines(log.len());

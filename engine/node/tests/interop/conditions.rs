@@ -3,12 +3,11 @@
 //! The writers race in rounds. All send the same condition, so exactly one of them must win. A
 //! value is `COUNT/WRITE_ID`.
 
-use crate::common::keys::with_conditions;
 use crate::common::{
-    TOPIC, TestResult, client_config, kill_while_alone, read_all, s, voters, wait_for,
+    TOPIC, TestResult, client_config, fault_voters, kill_while_alone, read_all, wait_for,
 };
-use crate::program::Program;
-use crate::{
+use crate::interop::program::Program;
+use crate::interop::{
     AIOKAFKA, ALONE, CONFLUENT, Client, FRANZ_GO, JAVA, KAFKA_GO, KAFKA_PYTHON, KAFKAJS, KCAT,
     Producer, SARAMA,
 };
@@ -22,10 +21,11 @@ use tokio::runtime::Runtime;
 
 const KEY: &str = "counter";
 const ALL: Range<usize> = 0..10;
-/// A kill may also lose the winner's record, not only its response. Then the test kills again.
+/// The maximum number of leader kills. The test needs a kill that loses the winner's response but
+/// keeps its record, and not every kill does that.
 const KILLS_MAX: usize = 20;
 
-/// The producers of all writers.
+/// A set of producers from one client library, with one producer for each writer.
 trait Writers {
     fn start(&mut self, writer: usize, value: &str, header: (&str, &str));
     /// Waits for the offset of a write, or for its error.
@@ -79,7 +79,8 @@ impl Writers for Librdkafka {
     }
 }
 
-/// The texts that the error of a failed condition must have, as `docs/clients.md` quotes them.
+/// Returns the phrases that a client's error for a failed condition must contain, according to
+/// `docs/clients.md`.
 fn refusal_of(client: &str) -> Vec<&'static str> {
     let page = include_str!("../../../../docs/clients.md");
     let (_, section) = page
@@ -100,12 +101,13 @@ struct Counter<W> {
     producer: Producer,
     refusal: Vec<&'static str>,
     last_id: usize,
-    /// The offset and the value of each increment that its writer takes for stored.
+    /// The offset and the value of each increment that its writer considers stored.
     increments: Vec<(i64, String)>,
 }
 
 impl<W: Writers> Counter<W> {
-    /// Each of `writers` tries to raise the counter from `count`. Returns their values.
+    /// Starts an increment from `count` on each of `writers`, and returns the values that they
+    /// send.
     fn start(&mut self, writers: Range<usize>, count: usize) -> Vec<String> {
         let (name, argument) = match self.increments[..count].last() {
             Some((offset, _)) => ("quorate.if.offset", offset.to_string()),
@@ -150,15 +152,15 @@ impl<W: Writers> Counter<W> {
         self.finish(values, 1);
     }
 
-    /// All writers try to raise the counter from `count`, and the leader dies before it responds.
-    /// Returns whether the log keeps an increment that this leader had appended.
+    /// Starts an increment from `count` on all writers, and kills the leader before it responds.
+    /// Returns whether an increment that this leader appended has survived.
     fn race_through_a_kill(&mut self, count: usize) -> TestResult<bool> {
         let old = self.voters.leader()?;
         for id in self.voters.others(old.leader_id) {
             self.voters.pause(id)?;
         }
         let values = self.start(ALL, count);
-        wait_for("the leader appends or resigns", s(60), || {
+        wait_for("the leader appends or resigns", || {
             let now = self.voters.describe(old.leader_id);
             let is_idle = now.is_some_and(|now| {
                 let ends = now.current_voters.iter().map(|voter| voter.log_end_offset);
@@ -170,7 +172,7 @@ impl<W: Writers> Counter<W> {
         self.finish(values, usize::from(count == self.increments.len()));
         self.voters.restart(old.leader_id)?;
         self.voters.wait_until_caught_up(old.leader_id)?;
-        // Otherwise the control record of the next leader has this offset.
+        // If the increment was lost, the next leader's control record is at this offset.
         let last = self.increments.last();
         Ok(last.is_some_and(|(offset, _)| *offset == old.high_watermark.0))
     }
@@ -189,7 +191,7 @@ fn count_exactly<W: Writers>(
     producer: Producer,
     connect: impl FnOnce(&str) -> W,
 ) -> TestResult {
-    let voters = with_conditions(voters(3).start()?);
+    let voters = fault_voters(3).start()?;
     let mut counter = Counter {
         writers: connect(&voters.bootstrap()),
         voters,
@@ -200,14 +202,14 @@ fn count_exactly<W: Writers>(
     };
     counter.race(ALL);
     counter.race(ALL);
-    // The response to a stored write gets lost.
+    // Lose the response to a stored write.
     let mut kills = 1;
     while !counter.race_through_a_kill(counter.increments.len())? {
         assert!(kills < KILLS_MAX, "no write has outlived its leader");
         kills += 1;
     }
     counter.race(ALL);
-    // Refusals get lost: all writers have an old count.
+    // Lose the responses to refused writes, by giving all writers a stale count.
     counter.race_through_a_kill(1)?;
     // Each producer was just refused, and must still work.
     for writer in ALL {

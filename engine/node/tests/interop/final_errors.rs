@@ -1,32 +1,32 @@
-//! Idempotent producers send records without a key to a compacted log. They fail those records,
-//! store the others once, and continue.
+//! Checks that idempotent producers continue after a compacted log refuses records without a key.
+//! They must report those records as failed, and store the others exactly once.
 
 use crate::common::keys::set_policy;
-use crate::common::{TOPIC, TestResult, read_all, run, s, voter};
-use crate::program::Program;
-use crate::{AIOKAFKA, CONFLUENT, Client, FRANZ_GO, JAVA, KAFKA_PYTHON, KAFKAJS};
+use crate::common::{TOPIC, TestResult, WAIT_LIMIT, fixed_voter, read_all, run, voter};
+use crate::interop::program::Program;
+use crate::interop::{AIOKAFKA, CONFLUENT, Client, FRANZ_GO, JAVA, KAFKA_PYTHON, KAFKAJS};
+use quorate_testbed::Voters;
 
-/// One record at a time. The first one is refused, and later two in a row.
+/// The steps that send one record at a time. The first record is refused, and later two in a row.
 const SINGLE: &str = "n.k.n.k.k.n.n.k.";
 const PIPELINED: &str = "kkknkkknnkkkkkkn.";
 
-/// `fails_buffered`: after a refusal, the client also fails the records that it has buffered.
+/// Runs the steps with and without conditions. Set `fails_buffered` for a client that also fails
+/// its buffered records after a refusal.
 fn continue_after_refusals(client: &Client, fails_buffered: bool) -> TestResult {
-    // The leader keeps refusals in its memory, or in the log.
-    follow_steps(client, fails_buffered, &["cleanup.policy=compact"])?;
-    follow_steps(
-        client,
-        fails_buffered,
-        &["cleanup.policy=compact", "conditions=on"],
-    )
+    // A formatted log starts without conditions, so its leader keeps refusals only in memory.
+    println!("conditions are off");
+    let formatted = fixed_voter().start()?;
+    run(formatted.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    follow_steps(client, fails_buffered, formatted)?;
+    // With conditions, the leader records refusals in the log.
+    println!("conditions are on");
+    follow_steps(client, fails_buffered, voter().start()?)
 }
 
-fn follow_steps(client: &Client, fails_buffered: bool, policy: &[&str]) -> TestResult {
-    println!("the log has {policy:?}");
+fn follow_steps(client: &Client, fails_buffered: bool, voter: Voters) -> TestResult {
     let tools = client.toolchain.prepare();
-    let voter = voter().start()?;
-    run(voter.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
-    set_policy(&voter, policy).expect_success();
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let (bootstrap, steps) = (voter.bootstrap(), format!("{SINGLE}{PIPELINED}k."));
     let arguments = ["steps", &bootstrap, TOPIC, &steps];
     let (printed, _) = Program::start(tools.command(client.program), &arguments).finish();

@@ -1,12 +1,11 @@
 //! Waits for a consumer group to reach a state.
 
-use crate::common::{call, committed_offset, pause, s, wait_for};
+use crate::common::{call, committed_offset, pause, wait_for};
 use quorate_testbed::Voters;
 use quorate_wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 use std::time::Duration;
 
-const LIMIT: Duration = s(120);
-/// Each look opens connections.
+/// An extra delay between polls, because each poll opens new connections.
 const PACE: Duration = Duration::from_millis(50);
 
 /// Waits until `count` members have their assignments. Returns their ids.
@@ -15,7 +14,7 @@ pub fn wait_for_members(voters: &Voters, group: &str, count: usize) -> Vec<Strin
         groups: vec![group.to_owned()],
         ..Default::default()
     };
-    wait_for(&format!("{count} members of {group}"), LIMIT, || {
+    wait_for(&format!("{count} members of {group}"), || {
         pause(PACE);
         let port = voters.port(voters.try_leader()?.leader_id);
         let found = call::<DescribeGroupsResponse>(port, request.clone())
@@ -28,7 +27,7 @@ pub fn wait_for_members(voters: &Voters, group: &str, count: usize) -> Vec<Strin
 
 /// Waits until the group has committed an offset after `last`.
 pub fn wait_for_commit(voters: &Voters, group: &str, last: i64) {
-    wait_for(&format!("a commit of {group} after {last}"), LIMIT, || {
+    wait_for(&format!("a commit of {group} after {last}"), || {
         pause(PACE);
         committed_offset(voters, group).filter(|offset| *offset > last)
     });

@@ -1,8 +1,11 @@
-//! Porcupine judges histories of put, get, list, delete and compare-and-set on real nodes.
+//! Uses Porcupine to check that put, get, list, delete and compare-and-set are linearizable on real
+//! nodes.
 
-use crate::common::keys::{client_with, set_policy, with_conditions};
-use crate::common::{TestResult, kill_while_alone, run, s, voter, voters, wait_for, wait_for_log};
-use crate::toolchain::Toolchain;
+use crate::common::keys::client_with;
+use crate::common::{
+    TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, run, s, voter, wait_for,
+};
+use crate::interop::toolchain::Toolchain;
 use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Write};
 use quorate_testbed::{Network, Voters};
 use serde_json::{Value, json};
@@ -14,14 +17,15 @@ use tokio::task::JoinSet;
 const KEYS: [&str; 3] = ["a", "b", "c"];
 const CLIENTS: u64 = 8;
 
-/// Clients that only read. They stay with a replaced leader, because no write holds them up.
+/// The number of read-only clients. They stay connected to a deposed leader, because no blocked
+/// write makes them leave it.
 const READERS: u64 = 2;
 
 struct History {
     start: Instant,
     calls: Mutex<Vec<Value>>,
     is_over: AtomicBool,
-    /// Without this, the leader ignores the conditions, as an older release would.
+    /// Whether writes carry their conditions. Omitting them simulates a leader that ignores them.
     sends_conditions: bool,
 }
 
@@ -89,7 +93,7 @@ impl History {
         }
     }
 
-    /// The value 0 deletes.
+    /// Writes `value`, or deletes the key if `value` is 0. Returns the entry for the history.
     async fn write(
         &self,
         client: &Client,
@@ -124,7 +128,7 @@ impl History {
 
     fn wait_for_writes(&self) {
         let wanted = self.count("stored") + 80;
-        wait_for("more writes", s(90), || {
+        wait_for("more writes", || {
             (self.count("stored") >= wanted).then_some(())
         });
     }
@@ -156,8 +160,8 @@ fn id_of(entry: &Option<Entry>) -> u64 {
 }
 
 fn ask(voters: &Voters, arguments: &[&str]) {
-    wait_for(&format!("{arguments:?}"), s(120), || {
-        run(voters.client(arguments), "", s(60))
+    wait_for(&format!("{arguments:?}"), || {
+        run(voters.client(arguments), "", WAIT_LIMIT)
             .status
             .success()
             .then_some(())
@@ -166,18 +170,14 @@ fn ask(voters: &Voters, arguments: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> TestResult {
-    let voters = voters(3)
+    let voters = fault_voters(3)
         .observers(1)
         .network(Network::default())
         .setting("internal.metadata.log.segment.bytes=65536")
         .setting("metadata.log.max.record.bytes.between.snapshots=65536");
-    let mut voters = with_conditions(voters.start()?);
-    ask(&voters, &["quorum", "upgrade"]);
-    set_policy(
-        &voters,
-        &["cleanup.policy=compact", "delete.retention.ms=0"],
-    )
-    .expect_success();
+    let mut voters = voters.start()?;
+    let policy = "quorum policy --set cleanup.policy=compact --set delete.retention.ms=0";
+    ask(&voters, &Vec::from_iter(policy.split(' ')));
     let (history, clients) = History::begin(&voters, true).await?;
     let rounds = std::env::var("ROUNDS").map_or(Ok(2), |rounds| rounds.parse())?;
     for step in 0..5 * rounds {
@@ -188,10 +188,10 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
             0 => kill_while_alone(&mut voters, id, Duration::from_millis(50))?,
             1 => voters.pause(id)?,
             2 => voters.network().cut_off(id, voters.others(id)),
-            // The others elect a leader while the lease of this one runs.
+            // The other voters elect a new leader while the old leader's lease is still valid.
             3 => {
                 voters.network().close(id);
-                wait_for("another leader", s(60), || {
+                wait_for("another leader", || {
                     voters.network().break_connections(id);
                     voters
                         .try_leader()
@@ -217,15 +217,17 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
         }
         voters.wait_until_caught_up(id)?;
     }
+    wait_for("enough refusals and reads", || {
+        (history.count("refused") > 100 && history.count("read") > 100).then_some(())
+    });
     assert_eq!(history.verdict(clients).await, "Ok");
-    assert!(history.count("refused") > 100 && history.count("read") > 100);
-    wait_for_log(&voters, 2, &["made a snapshot"]);
+    voters.wait_for_log(2, &["made a snapshot"]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn history_with_ignored_conditions_is_illegal() -> TestResult {
-    let voter = with_conditions(voter().start()?);
+    let voter = voter().start()?;
     let (history, clients) = History::begin(&voter, false).await?;
     history.wait_for_writes();
     assert_eq!(history.verdict(clients).await, "Illegal");

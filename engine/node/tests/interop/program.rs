@@ -1,32 +1,30 @@
-//! A client's program under test, running beside the quorum.
+//! Runs a client program and collects its output.
 //!
-//! All of them are driven alike. `produce BOOTSTRAP TOPIC COUNT SETTINGS` appends `value-0`,
-//! `value-1` and so on, five in about as many milliseconds, prints `acked VALUE OFFSET` for each
-//! acknowledgement and ends when all have come. SETTINGS is `defaults`, or `idempotent` for a
-//! client that by default is not. `consume BOOTSTRAP TOPIC` prints `OFFSET VALUE` for each record
-//! from the first on and does not end. Everything else goes to standard error, together with the
-//! client's debug log.
+//! The programs of all languages share one command-line interface. They print results to standard
+//! output, and everything else, including the client's debug log, to standard error.
 //!
-//! `QUORATE_CA` has the path of a trusted certificate; then connections are encrypted. With
-//! `QUORATE_USER` and `QUORATE_PASSWORD` the program logs in by SCRAM-SHA-256, and with
-//! `QUORATE_CERT` it has a certificate. `QUORATE_SETTINGS` is a file with the same for Java.
+//! - `produce BOOTSTRAP TOPIC COUNT SETTINGS` appends `value-0`, `value-1` and so on, about five
+//!   records every 5 ms. It prints `acked VALUE OFFSET` for each acknowledgement, and exits after
+//!   the last one. `SETTINGS` is `defaults` or `idempotent`.
+//! - `consume BOOTSTRAP TOPIC` prints `OFFSET VALUE` for each record from the start of the log, and
+//!   never exits.
+//! - `subscribe BOOTSTRAP TOPIC` prints like `consume`, but joins the group `readers` and commits
+//!   its offset.
+//! - `time BOOTSTRAP TOPIC MS` prints the first offset at or after that timestamp.
+//! - `commit BOOTSTRAP TOPIC` joins the same group, prints each value and commits after it. It
+//!   exits if a commit fails.
+//! - `steps BOOTSTRAP TOPIC STEPS` runs an idempotent producer with small batches. The letter at
+//!   index N sends `value-N`: `k` with a key, and `n` without one. A `.` waits for all results. The
+//!   program prints `acked VALUE OFFSET` or `failed VALUE` for each record.
+//! - `write BOOTSTRAP TOPIC SETTINGS` reads lines of the form `WRITER KEY VALUE HEADER ARGUMENT`.
+//!   Each writer has its own producer, which sends the record immediately. The program prints
+//!   `VALUE acked OFFSET` or `VALUE failed ERROR`, and never exits.
 //!
-//! `subscribe BOOTSTRAP TOPIC` prints like `consume`, as a member of the group `readers`, and
-//! commits its offset. `time BOOTSTRAP TOPIC MS` prints the first offset at or after that time.
-//!
-//! `commit BOOTSTRAP TOPIC` prints each value as such a member, commits after each one, and ends if
-//! that fails.
-//!
-//! `steps BOOTSTRAP TOPIC STEPS` is an idempotent producer with small batches. For the letter at
-//! place N it sends `value-N`: `k` with a key, `n` without one. A `.` waits for all results. It
-//! prints `acked VALUE OFFSET` or `failed VALUE` for each record.
-//!
-//! `write BOOTSTRAP TOPIC SETTINGS` reads lines `WRITER KEY VALUE HEADER ARGUMENT`. Each writer has
-//! its own producer, which sends that record at once. The program prints `VALUE acked OFFSET` or
-//! `VALUE failed ERROR`, and does not end.
-#![allow(dead_code)] // each test uses its own part of this
+//! Environment variables configure security. `QUORATE_CA` names the CA certificate and enables TLS.
+//! `QUORATE_USER` and `QUORATE_PASSWORD` enable a SCRAM-SHA-256 login, and `QUORATE_CERT` names a
+//! client certificate. Java reads the same settings from the file `QUORATE_SETTINGS`.
 
-use crate::common::{s, scratch_dir, wait_for};
+use crate::common::{scratch_dir, wait_for};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -34,16 +32,13 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 use tempfile::TempDir;
 
-/// From its start to its last line; a leader is elected meanwhile, and clients back off.
-const FINISH_LIMIT: Duration = s(120);
-/// How much of a failed program's log is shown: lines, and characters of each.
+/// The number of lines from the end of a program's log that a failure shows.
 const LOG_LINES_SHOWN: usize = 60;
 const LOG_COLUMNS_SHOWN: usize = 240;
 
-/// A running program. Dropped, it is killed with all that it started.
+/// A running client program. Dropping it kills its whole process group.
 pub struct Program {
     child: Child,
     lines: Arc<Mutex<Vec<String>>>,
@@ -57,7 +52,7 @@ impl Program {
         Self::spawn(command, arguments, Stdio::null())
     }
 
-    /// The same for a program that reads the lines of [`Self::send`].
+    /// Starts a program that receives its standard input from [`Self::send`].
     pub fn start_with_input(command: Command, arguments: &[&str]) -> Self {
         Self::spawn(command, arguments, Stdio::piped())
     }
@@ -84,13 +79,13 @@ impl Program {
         }
     }
 
-    /// Writes a line to its standard input.
+    /// Writes a line to the program's standard input.
     pub fn send(&mut self, line: &str) {
         let input = self.child.stdin.as_mut().expect("a program with input");
         writeln!(input, "{line}").expect("the program reads its input");
     }
 
-    /// Sends a signal to it, and to all that it started.
+    /// Sends a signal to the program's process group.
     pub fn signal(&self, signal: Signal) {
         kill_process_group(Pid::from_child(&self.child), signal).expect("the program runs");
     }
@@ -106,40 +101,41 @@ impl Program {
         find(&self.lines.lock().expect("no panic")).expect("lines stay")
     }
 
-    /// Whether it has not ended yet.
+    /// Returns whether the program is still running.
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// How many lines it has printed.
+    /// Returns the number of lines that the program has printed.
     pub fn line_count(&self) -> usize {
         self.lines.lock().expect("no panic").len()
     }
 
-    /// Waits until it has printed `count` lines, and still runs.
+    /// Waits until the program has printed `count` lines. Panics if it exits.
     pub fn wait_for_lines(&mut self, count: usize) {
         self.wait_until(&format!("{count} lines"), |lines| lines.len() >= count);
     }
 
-    /// Waits until it ends by itself, with success. What it printed, and its log.
+    /// Waits until the program exits successfully, and returns its output lines and its log.
     pub fn finish(mut self) -> (Vec<String>, String) {
-        let status = wait_for("the program ends", FINISH_LIMIT, || {
+        let status = wait_for("the program ends", || {
             self.child.try_wait().expect("a child to wait for")
         });
         assert!(status.success(), "the program failed: {status}");
         self.into_output()
     }
 
-    /// Waits until the lines that it has printed meet a condition, and it still runs.
+    /// Waits until the printed lines satisfy `is_met`. Panics if the program exits.
     pub fn wait_until(&mut self, what: &str, is_met: impl Fn(&[String]) -> bool) {
-        wait_for(what, FINISH_LIMIT, || {
+        wait_for(what, || {
             let status = self.child.try_wait().expect("a child to wait for");
             assert!(status.is_none(), "the program ended too early: {status:?}");
             is_met(&self.lines.lock().expect("no panic")).then_some(())
         });
     }
 
-    /// Ends it once it has printed a line that begins with `offset`. What it printed, and its log.
+    /// Kills the program once its last line begins with `offset`. Returns its output lines and its
+    /// log.
     pub fn stop_after(mut self, offset: i64) -> (Vec<String>, String) {
         let start = format!("{offset} ");
         self.wait_until(&format!("the record at {offset}"), |lines| {
@@ -148,14 +144,14 @@ impl Program {
         self.stop()
     }
 
-    /// Ends it with SIGKILL. What it printed, and its log.
+    /// Kills the program, and returns its output lines and its log.
     pub fn stop(mut self) -> (Vec<String>, String) {
         self.kill();
         self.into_output()
     }
 
     fn into_output(mut self) -> (Vec<String>, String) {
-        // It ends with the output, which the program's end has closed.
+        // The reader thread finishes because the program's exit has closed the pipe.
         self.reader.take().expect("once").join().expect("a reader");
         let lines = std::mem::take(&mut *self.lines.lock().expect("no panic"));
         (lines, self.log())
@@ -168,7 +164,8 @@ impl Program {
 
     fn kill(&mut self) {
         let group = Pid::from_raw(self.child.id() as i32).expect("positive");
-        // Not waited for yet, so that its id is its own; the rest of the group may be gone.
+        // The child has not been reaped, so its id cannot have been reused. The rest of the group
+        // may have exited already.
         let _ = kill_process_group(group, Signal::KILL);
         let _ = self.child.wait();
     }

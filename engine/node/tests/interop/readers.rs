@@ -1,11 +1,14 @@
-//! Cases that one client shows for all, or that only one client has.
+//! Consumer tests that need only one representative client, or that are specific to one client.
 
-use crate::check::assert_read;
-use crate::common::{TOPIC, TestResult, commit_offset, committed_offset, read_all, voters};
-use crate::group::{wait_for_commit, wait_for_members};
-use crate::program::Program;
-use crate::toolchain::Toolchain;
-use crate::{CONFLUENT, GROUP};
+use crate::common::{
+    FIRST_OFFSET, TOPIC, TestResult, commit_offset, committed_offset, read_all, voter, voters,
+    wait_for,
+};
+use crate::interop::check::assert_read;
+use crate::interop::group::{wait_for_commit, wait_for_members};
+use crate::interop::program::Program;
+use crate::interop::toolchain::Toolchain;
+use crate::interop::{CONFLUENT, GROUP};
 use std::time::Instant;
 
 #[test]
@@ -21,6 +24,9 @@ fn a_waiting_member_continues_at_the_offset_of_a_killed_member() -> TestResult {
     voters.append("first\nsecond\n")?;
     let before = read_all(&bootstrap);
     wait_for_commit(&voters, GROUP, before[1].offset);
+    wait_for("the output of the reading member", || {
+        members.iter().find(|member| member.line_count() > 0)
+    });
     members.sort_by_key(Program::line_count);
     let [waiting, reading] = members;
     assert_read(&reading.stop_after(before[1].offset).0, &before);
@@ -40,7 +46,7 @@ fn a_waiting_member_continues_at_the_offset_of_a_killed_member() -> TestResult {
 #[test]
 fn kafka_go_shows_no_control_records_and_waits_at_the_end_of_the_log() -> TestResult {
     let go = Toolchain::Go.prepare();
-    let mut voter = voters(1).start()?;
+    let mut voter = voter().start()?;
     for offset in [1, 2] {
         voter.append("one\ntwo\n")?;
         assert!(commit_offset(voter.port(1), GROUP, offset).is_none());
@@ -54,9 +60,9 @@ fn kafka_go_shows_no_control_records_and_waits_at_the_end_of_the_log() -> TestRe
     let (mut printed, _) = Program::start(go.command("kafka-go"), &arguments).finish();
     let fetches: u32 = printed.pop().expect("a last line").parse()?;
     let records = read_all(&voter.bootstrap());
-    assert_eq!(records[0].offset, 1, "the first record");
+    assert_eq!(records[0].offset, FIRST_OFFSET, "the first record");
     assert_read(&printed, &records);
-    // Each Fetch waits for most of a second.
+    // At the end of the log, each Fetch should wait for almost a second.
     assert!(fetches < 15, "{fetches} fetches in three seconds");
     Ok(())
 }

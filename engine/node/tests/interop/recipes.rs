@@ -1,4 +1,4 @@
-//! The programs of `docs/recipes.md` run as processes. All languages must give the same results.
+//! Runs the programs of `docs/recipes.md` as processes. All languages must give the same results.
 
 #[path = "../../../../client/examples/cache.rs"]
 mod cache;
@@ -10,9 +10,9 @@ mod controller;
 mod counter;
 
 use crate::common::keys::{client_of, set_policy, with_conditions};
-use crate::common::{Deadline, TestResult, read_all, run, s, voter};
-use crate::program::Program;
-use crate::toolchain::{Toolchain, with};
+use crate::common::{Deadline, TestResult, WAIT_LIMIT, fixed_voter, read_all, run, voter};
+use crate::interop::program::Program;
+use crate::interop::toolchain::{Toolchain, with};
 use quorate_client::{Client, KeyError, Write};
 use quorate_testbed::Voters;
 use rustix::process::Signal;
@@ -22,12 +22,13 @@ use std::time::Duration;
 use std::{env, fs, thread};
 
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
-/// Set in a process that runs a Rust example.
+/// The environment variable that tells a child process to run a Rust example.
 const EXAMPLE: &str = "QUORATE_RUN_EXAMPLE";
-/// Of each counter program.
+/// The number of increments that each counter program makes.
 const INCREMENTS: usize = 5;
 
-/// Starts the calling test again, and that process runs `main` here. This needs no second build.
+/// Returns a factory for commands that run the example `main`. To avoid a second build, the command
+/// re-runs the calling test, and in that child process this function calls `main` and exits.
 fn rust(main: fn() -> Result<(), Box<dyn Error>>) -> impl Fn() -> Command {
     if env::var_os(EXAMPLE).is_some() {
         main().expect("the example succeeds");
@@ -51,7 +52,7 @@ fn start(mut command: Command, voter: &Voters) -> Program {
     Program::start(command, &[])
 }
 
-/// The lines of a program that ends, without those of the test harness.
+/// Waits until a program exits, and returns its output without the test harness's lines.
 fn output(program: Program) -> Vec<String> {
     let (mut lines, _) = program.finish();
     lines.retain(|line| !line.is_empty() && line != "running 1 test");
@@ -59,7 +60,7 @@ fn output(program: Program) -> Vec<String> {
 }
 
 async fn quorum() -> TestResult<(Voters, Client)> {
-    let voter = with_conditions(voter().start()?);
+    let voter = voter().start()?;
     let client = client_of(&voter).await?;
     Ok((voter, client))
 }
@@ -84,17 +85,19 @@ fn count_of(value: &[u8]) -> TestResult<usize> {
         .parse()?)
 }
 
-/// The program creates the counter. Then the test increments too, until the program is refused.
+/// Lets the program create the counter, and then races it until one of its writes is refused or it
+/// exits. Asserts that no increment is lost or repeated.
 #[tokio::main(flavor = "current_thread")]
 async fn check_counter(command: Command, key: &str) -> TestResult {
     let (voter, client) = quorum().await?;
     let mut program = start(command, &voter);
-    let (mut counts, deadline) = (Vec::new(), Deadline::after(s(120)));
+    let (mut counts, deadline) = (Vec::new(), Deadline::after(WAIT_LIMIT));
     let mut last_own = None;
     while program.is_running() {
         deadline.check("the program ends, or is refused");
         let found = client.get(key).await?;
         let Some(entry) = &found.entry else {
+            // This is the polling interval, because `wait_for` cannot await.
             tokio::time::sleep(Duration::from_millis(1)).await;
             continue;
         };
@@ -105,7 +108,8 @@ async fn check_counter(command: Command, key: &str) -> TestResult {
             result => result?,
         };
         counts.push(count);
-        // Only a refusal of the program leaves a gap between two increments of the test.
+        // An offset gap between two consecutive increments of the test means that the program was
+        // refused.
         if last_own.replace(offset) == Some(entry.offset) && offset.0 > entry.offset.0 + 1 {
             break;
         }
@@ -142,7 +146,7 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
     let lock = client.get("controller/lock").await?.entry.expect("a lock");
     assert_eq!(lock.offset.to_string(), new);
     let mut heartbeats = client.watch("controller/heartbeat", None).await?;
-    tokio::time::timeout(s(60), heartbeats.next()).await??;
+    tokio::time::timeout(WAIT_LIMIT, heartbeats.next()).await??;
     for record in read_all(&voter.bootstrap()) {
         let is_of_second = record.value.as_deref() == Some(&lock.value[..]);
         assert_eq!(is_of_second, record.offset >= lock.offset.0, "{record:?}");
@@ -150,7 +154,8 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
     Ok(())
 }
 
-/// `lagging` is the same program. It is suspended until a tombstone has expired.
+/// Checks two instances of a cache program. `following` must see each change. `lagging` is
+/// suspended until a tombstone has expired, and must then list the keys again.
 #[tokio::main(flavor = "current_thread")]
 async fn check_cache(following: Command, lagging: Command) -> TestResult {
     let expect = |cache: &mut Program, line: &str| {
@@ -171,21 +176,21 @@ async fn check_cache(following: Command, lagging: Command) -> TestResult {
     cache = start(lagging, &voter);
     expect(&mut cache, "listed config/b=2");
     cache.signal(Signal::STOP);
-    // This ends the waiting Fetch, which could get the tombstone.
+    // The restart aborts the pending Fetch, which could otherwise deliver the tombstone.
     voter.stop(1)?;
     voter.restart(1)?;
     let tombstone = client.delete("config/b").await?;
     // The last record of a log never expires.
     client.put("config/c", "3").await?;
-    run(voter.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
     set_policy(&voter, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
     let next = async || client.watch("", Some(tombstone)).await?.next().await;
-    let deadline = Deadline::after(s(120));
+    let deadline = Deadline::after(WAIT_LIMIT);
     while !matches!(
-        tokio::time::timeout(s(60), next()).await?,
+        tokio::time::timeout(WAIT_LIMIT, next()).await?,
         Err(KeyError::ListAgain(_))
     ) {
         deadline.check("the tombstone expires");
+        // This is the polling interval, because `wait_for` cannot await.
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     cache.signal(Signal::CONT);
@@ -258,11 +263,12 @@ fn python_cache_follows_changes_and_lists_again() -> TestResult {
     check_cache(program(), program())
 }
 
-/// The steps of `paused_reader.py` and of this test take turns.
+/// Runs in lockstep with `paused_reader.py`.
 #[tokio::test]
 async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
-    let (mut voter, client) = quorum().await?;
-    run(voter.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    let mut voter = with_conditions(fixed_voter().start()?);
+    let client = client_of(&voter).await?;
+    run(voter.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     client.put(b"config/\xff", b"\xfe").await?;
     let replaced = client.put("config/color", "blue").await?;
@@ -275,7 +281,7 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     reader.wait_for_line("knows the latest offset");
     client.put("other", "1").await?;
     client.put("config/color", "green").await?;
-    let deadline = Deadline::after(s(120));
+    let deadline = Deadline::after(WAIT_LIMIT);
     while (read_all(&voter.bootstrap()).iter()).any(|record| record.offset == replaced.0) {
         deadline.check("compaction hides the replaced record");
         client.put("other", vec![0; 1 << 20]).await?;
@@ -284,7 +290,7 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     assert_eq!(reader.wait_for_line("after the compaction: "), "green");
 
     let path = backup.to_str().expect("a path");
-    run(voter.client(&["snapshot", "save", path]), "", s(60)).expect_success();
+    run(voter.client(&["snapshot", "save", path]), "", WAIT_LIMIT).expect_success();
     client.put("config/color", "lost").await?;
     reader.wait_for_line("has the lost value");
     crate::common::keys::restore(&mut voter, &backup)?;
@@ -293,7 +299,7 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     Ok(())
 }
 
-/// A block of code comes from the last file that the page links before it.
+/// Compares each code block with the last file that the page links to before the block.
 #[test]
 fn each_excerpt_on_the_page_is_part_of_its_program() -> TestResult {
     let page = fs::read_to_string(format!("{DOCS}/recipes.md"))?;

@@ -1,61 +1,65 @@
-//! Brings the clients here by their package managers, at the versions pinned in this directory,
-//! into a cache outside of the repository.
+//! Installs the pinned versions of the clients with their package managers.
 //!
-//! The cache is `$QUORATE_INTEROP_CACHE`, else `~/.cache/quorate-interop`. What is there already at
-//! the right version is not brought again. A tool that is missing is named in one line.
-#![allow(dead_code)] // each test uses its own part of this
+//! The clients go to `$QUORATE_INTEROP_CACHE`, or by default to `~/.cache/quorate-interop`, and are
+//! only reinstalled when their pins change. If a required tool is missing, the failure names it.
 
-use crate::common::{Finished, run, s};
+use crate::common::{Finished, WAIT_LIMIT, run, s};
 use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
-/// Downloads over a slow line.
-const INSTALL_LIMIT: Duration = s(240);
-/// For JVMs that share two cores with everything else.
+/// The time limit for an installation command, which downloads and compiles beside running tests.
+const INSTALL_LIMIT: Duration = s(900);
+/// JVM options that save memory and CPU time on a small machine.
 const SMALL_JVM: &[&str] = &[
     "-Xmx256m",
     "-XX:+UseSerialGC",
     "-XX:TieredStopAtLevel=1",
     "-Xshare:auto",
+    // Verifying the classes takes a fifth of a start. Turning that off would print a warning.
+    "-XX:-PrintWarnings",
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
 ];
 /// The Maven plugin that copies a project's dependencies.
 const MAVEN_COPY: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies";
 
-/// What a client is written in, or comes with.
+/// A set of clients or tools that one package manager installs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Toolchain {
-    /// Debian's package.
+    /// kcat, from its Debian package.
     Kcat,
-    /// pip, into a virtual environment.
+    /// The Python clients, which pip installs into a virtual environment.
     Python,
-    /// The same for Quix Streams, which needs another confluent-kafka.
+    /// Quix Streams, in its own virtual environment because it needs another confluent-kafka
+    /// version.
     Quix,
-    /// Maven.
+    /// The Java client, from Maven.
     Java,
-    /// Go modules.
+    /// The Go clients, built from Go modules.
     Go,
-    /// The same for the Go program of `docs/recipes.md`.
+    /// The Go program of `docs/recipes.md`.
     GoRecipe,
-    /// The same for Porcupine, which checks histories for linearizability.
+    /// Porcupine, a Go program that checks histories for linearizability.
     Porcupine,
-    /// npm.
+    /// kafkajs, from npm.
     Node,
-    /// Maven: Kafka's own nodes and tools.
+    /// Kafka's own servers and tools, from Maven.
     Kafka,
 }
 
-/// A toolchain with its clients in place.
+/// A toolchain whose clients are installed.
 pub struct Ready {
     toolchain: Toolchain,
     cache: PathBuf,
 }
 
 impl Toolchain {
-    /// The name of its directory.
+    /// Returns the name of the toolchain's directory.
     fn name(self) -> &'static str {
         match self {
             Self::Kcat => "kcat",
@@ -70,7 +74,7 @@ impl Toolchain {
         }
     }
 
-    /// Where its programs and version pins are.
+    /// Returns the directory with the toolchain's programs and version pins.
     fn sources(self) -> PathBuf {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
         match self {
@@ -79,7 +83,7 @@ impl Toolchain {
         }
     }
 
-    /// The files that decide what is in the cache.
+    /// Returns the files whose contents determine whether the cache is up to date.
     fn pins(self) -> &'static [&'static str] {
         match self {
             Self::Kcat => &[],
@@ -99,20 +103,20 @@ impl Toolchain {
         }
     }
 
-    /// Brings the clients here, unless they are.
+    /// Installs the clients, unless the cache is up to date.
     ///
     /// # Panics
-    /// If a tool is missing or fails, saying what to install.
+    /// Panics if a required tool is missing or fails.
     pub fn prepare(self) -> Ready {
         let sources = self.sources();
         let root = cache_root();
         fs::create_dir_all(&root).unwrap_or_else(|error| panic!("{}: {error}", root.display()));
         let cache = root.join(self.name());
-        // Two at a time would bring the same twice, into the same place.
+        // The lock keeps concurrent tests from installing into the same directory.
         let lock = File::create(cache.with_extension("lock")).expect("a lock file");
         lock.lock().expect("a lock on a file");
 
-        self.check_tools();
+        self.check_tools_once();
         let stamp = cache.join("stamp");
         let pins: String = self
             .pins()
@@ -126,11 +130,21 @@ impl Toolchain {
         if fs::read_to_string(&stamp).is_ok_and(|stamp| stamp == pins) {
             return ready;
         }
-        let _ = fs::remove_dir_all(&ready.cache); // of other versions, or half done
+        let _ = fs::remove_dir_all(&ready.cache); // outdated or incomplete
         fs::create_dir_all(&ready.cache).expect("a directory in the cache");
         ready.install(&sources);
         fs::write(stamp, pins).expect("a stamp in the cache");
         ready
+    }
+
+    /// Checks the required tools once per process, because a check can start several JVMs.
+    fn check_tools_once(self) {
+        static CHECKED: Mutex<Vec<Toolchain>> = Mutex::new(Vec::new());
+        let checked = || CHECKED.lock().expect("no panic");
+        if !checked().contains(&self) {
+            self.check_tools();
+            checked().push(self);
+        }
     }
 
     fn check_tools(self) {
@@ -153,13 +167,13 @@ impl Toolchain {
 }
 
 impl Ready {
-    /// Runs one of its programs: a file under its sources, or a class that came with Kafka.
+    /// Builds the command for `program`, which is one of the toolchain's programs or a Kafka class.
     pub fn command(&self, program: &str) -> Command {
         let path = self.toolchain.sources().join(program);
         match self.toolchain {
             Toolchain::Kcat => Command::new(path),
             Toolchain::Python | Toolchain::Quix => {
-                // Without -B, imports leave files beside the sources.
+                // Without -B, Python writes bytecode files into the source tree.
                 let python = with(Command::new(self.cache.join("venv/bin/python")), &["-B"]);
                 with(python, &[path])
             }
@@ -189,7 +203,7 @@ impl Ready {
         }
     }
 
-    /// Compiles a Java file of its sources into the directory `to`.
+    /// Compiles one of the toolchain's Java files into the directory `to`.
     pub fn compile(&self, file: &str, to: &Path) {
         let mut javac = with(Command::new("javac"), &["-proc:none", "-cp"]);
         javac.arg(self.cache.join("lib/*")).arg("-d").arg(to);
@@ -250,8 +264,8 @@ impl Ready {
     }
 }
 
-/// The versions that are pinned, by the names that `docs/clients.md` uses. librdkafka's comes with
-/// its Rust crate.
+/// Returns each client's pinned version, under the name that `docs/clients.md` uses. The version of
+/// librdkafka comes from its Rust crate.
 pub fn pinned_versions() -> Vec<(&'static str, String)> {
     let find = |file: PathBuf, before: &str, after: char| {
         let text = read(&file);
@@ -301,25 +315,25 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// `command` with `arguments`.
+/// Appends `arguments` to `command` and returns it.
 pub fn with<A: AsRef<OsStr>>(mut command: Command, arguments: &[A]) -> Command {
     command.args(arguments);
     command
 }
 
-fn is_here(tool: &str, arguments: &[&str]) -> Option<Finished> {
+fn try_run(tool: &str, arguments: &[&str]) -> Option<Finished> {
     Command::new(tool).args(arguments).output().ok()?; // no such program
-    Some(run(with(Command::new(tool), arguments), "", s(60)))
+    Some(run(with(Command::new(tool), arguments), "", WAIT_LIMIT))
 }
 
 fn require(tool: &str, arguments: &[&str], name: &str) {
-    let found = is_here(tool, arguments).is_some_and(|finished| finished.status.success());
+    let found = try_run(tool, arguments).is_some_and(|finished| finished.status.success());
     assert!(found, "these tests need {name}: `{tool}` is not here");
 }
 
-/// A JDK, since the program is run from its source.
+/// Asserts that JDK 17 or later is installed. A JRE is not enough, since programs run from source.
 fn require_java() {
-    let finished = is_here("javac", &["-version"]);
+    let finished = try_run("javac", &["-version"]);
     let version = finished.map(|finished| finished.stdout + &finished.stderr);
     let major = version.as_deref().and_then(|version| {
         version
@@ -336,12 +350,12 @@ fn require_java() {
     );
 }
 
-/// kcat, from Debian's packages if this user may install it.
+/// Installs kcat with apt-get if it is missing. Panics if that is not possible.
 fn require_kcat() {
-    if is_here("kcat", &["-V"]).is_some() {
+    if try_run("kcat", &["-V"]).is_some() {
         return;
     }
-    let may_install = rustix::process::geteuid().is_root() && is_here("apt-get", &["-v"]).is_some();
+    let may_install = rustix::process::geteuid().is_root() && try_run("apt-get", &["-v"]).is_some();
     assert!(
         may_install,
         "these tests need kcat: install it (apt-get install kcat, as root)"

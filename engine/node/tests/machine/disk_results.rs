@@ -1,8 +1,8 @@
-//! What the disk may respond: short, interrupted and failed operations of a group, one by one, on
-//! either engine, and the order of a group's operations.
+//! Tests of the order of a write group's disk operations, and of short, interrupted and failed
+//! operations, on both I/O engines.
 //!
-//! The executor is the node's own, and so are ring and file; only the results that it hears are
-//! changed on their way.
+//! The executor, the ring and the file are real. The tests only modify completions before the
+//! executor receives them.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -23,10 +23,10 @@ const OPS: DiskOps = DiskOps {
     flush: 3,
 };
 
-/// No time is measured here.
+/// A constant clock reading, because these tests measure no time.
 const NOW: Instant = Instant(0);
 
-/// A group of one record, as the log writer forms it.
+/// Returns a write group with one record, built by the real log writer.
 fn group(dir: &Path) -> GroupIo<FileDisk> {
     let config = LogConfig {
         dir: dir.join("log-0"),
@@ -54,19 +54,19 @@ fn group(dir: &Path) -> GroupIo<FileDisk> {
     panic!("no group comes");
 }
 
-/// An executor with its group under way, and what was heard so far.
-struct Bench {
+/// An executor with a write group in flight, and the ring that performs its operations.
+struct Fixture {
     ring: Ring,
     executor: GroupExecutor,
     dirs: Vec<tempfile::TempDir>,
 }
 
-impl Bench {
+impl Fixture {
     fn start(engine: Engine) -> Self {
-        Self::by(engine, FlushMethod::Parallel)
+        Self::with_method(engine, FlushMethod::Parallel)
     }
 
-    fn by(engine: Engine, method: FlushMethod) -> Self {
+    fn with_method(engine: Engine, method: FlushMethod) -> Self {
         let dir = scratch_dir();
         let config = RingConfig {
             engine,
@@ -84,7 +84,7 @@ impl Bench {
         }
     }
 
-    /// The next completions of operations, at least one.
+    /// Waits for at least one completion, and returns all that are available.
     fn turn(&mut self) -> Vec<Completion> {
         let mut out = Vec::new();
         while out.is_empty() {
@@ -95,7 +95,7 @@ impl Bench {
         out
     }
 
-    /// The ends of so many operations.
+    /// Waits for at least `count` completions and returns them.
     fn ends(&mut self, count: usize) -> Vec<Completion> {
         let mut ends = Vec::new();
         while ends.len() < count {
@@ -104,49 +104,49 @@ impl Bench {
         ends
     }
 
-    /// Tells the executor of a completion; how its group ended, if it did.
-    fn hear(&mut self, done: Completion) -> Option<io::Result<()>> {
+    /// Passes a completion to the executor. Returns the write group's result if it has finished.
+    fn deliver(&mut self, done: Completion) -> Option<io::Result<()>> {
         let Completion { user, kind } = done;
         let over = self.executor.on_completion(&mut self.ring, NOW, user, kind);
         over.map(|(_, result, _)| result)
     }
 
-    /// Runs the group to its end. `change` may change the result of each operation; the operations
-    /// in their order, and how it ended.
+    /// Runs the write group to completion, while `change` may modify each operation's result.
+    /// Returns the operations in completion order, and the group's result.
     fn run(
         &mut self,
         mut change: impl FnMut(&mut Completion),
     ) -> (Vec<u64>, Result<(), io::Error>) {
-        let mut heard = Vec::new();
+        let mut completed = Vec::new();
         for _ in 0..200 {
             for mut done in self.turn() {
-                heard.push(done.user);
+                completed.push(done.user);
                 change(&mut done);
-                if let Some(result) = self.hear(done) {
-                    return (heard, result);
+                if let Some(result) = self.deliver(done) {
+                    return (completed, result);
                 }
             }
         }
-        panic!("the group never ends: {heard:?}");
+        panic!("the group never ends: {completed:?}");
     }
 }
 
-/// Two groups: the second is being written, and the flush of the first has ended, of which nobody
-/// has heard yet.
-fn two_groups(engine: Engine) -> (Bench, Completion) {
-    let mut bench = Bench::start(engine);
-    for done in bench.ends(2) {
-        assert!(bench.hear(done).is_none());
+/// Starts a second write group while the first is being flushed. Also returns the completion of
+/// that flush, which the executor has not received yet.
+fn two_groups(engine: Engine) -> (Fixture, Completion) {
+    let mut fixture = Fixture::start(engine);
+    for done in fixture.ends(2) {
+        assert!(fixture.deliver(done).is_none());
     }
-    let flushed = bench.ends(1).remove(0);
+    let flushed = fixture.ends(1).remove(0);
     assert_eq!(flushed.user, OPS.flush);
-    assert!(bench.executor.is_written());
+    assert!(fixture.executor.is_written());
     let dir = scratch_dir();
     let second = group(dir.path());
-    bench.dirs.push(dir);
-    bench.executor.start(&mut bench.ring, NOW, second);
-    assert!(!bench.executor.is_written());
-    (bench, flushed)
+    fixture.dirs.push(dir);
+    fixture.executor.start(&mut fixture.ring, NOW, second);
+    assert!(!fixture.executor.is_written());
+    (fixture, flushed)
 }
 
 /// Replaces the result of a write or flush.
@@ -169,38 +169,38 @@ fn sorted(writes: &[u64]) -> Vec<u64> {
 }
 
 fn the_flush_is_submitted_when_both_writes_have_ended_and_not_before(engine: Engine) {
-    // No chain: a flush covers only writes that had completed when it began.
-    let mut bench = Bench::start(engine);
+    // A flush covers only the writes that had completed when it began.
+    let mut fixture = Fixture::start(engine);
     let mut writes = Vec::new();
     while writes.len() < 2 {
-        writes.extend(bench.turn());
+        writes.extend(fixture.turn());
     }
     assert!(writes.iter().all(|done| done.user != OPS.flush));
     let second = writes.pop().expect("two");
     let first = writes.pop().expect("two");
 
-    let before = bench.ring.counters().submissions;
-    let (ring, executor) = (&mut bench.ring, &mut bench.executor);
+    let before = fixture.ring.counters().submissions;
+    let (ring, executor) = (&mut fixture.ring, &mut fixture.executor);
     assert!(
         executor
             .on_completion(ring, NOW, first.user, first.kind)
             .is_none()
     );
     let mut out = Vec::new();
-    bench.ring.turn(Wait::No, &mut out).expect("a turn");
+    fixture.ring.turn(Wait::No, &mut out).expect("a turn");
     assert!(out.is_empty());
-    // The ring's own wake-up read may have been among them.
-    let of_its_own = bench.ring.counters().submissions - before;
+    // The count may include the ring's own wake-up read.
+    let of_its_own = fixture.ring.counters().submissions - before;
     assert!(of_its_own <= 1, "a flush went out after one write");
 
-    let (ring, executor) = (&mut bench.ring, &mut bench.executor);
+    let (ring, executor) = (&mut fixture.ring, &mut fixture.executor);
     assert!(
         executor
             .on_completion(ring, NOW, second.user, second.kind)
             .is_none()
     );
-    let (heard, result) = bench.run(|_| ());
-    assert_eq!(heard, [OPS.flush]);
+    let (completed, result) = fixture.run(|_| ());
+    assert_eq!(completed, [OPS.flush]);
     result.expect("a flush");
 }
 
@@ -212,16 +212,16 @@ fn short_and_interrupted_writes_are_made_again_before_the_flush(engine: Engine) 
             || errno(libc::EINTR),
             || errno(libc::EAGAIN),
         ] {
-            let mut bench = Bench::start(engine);
+            let mut fixture = Fixture::start(engine);
             let mut faults = 3;
-            let (heard, result) = bench.run(|done| {
+            let (completed, result) = fixture.run(|done| {
                 if done.user == which && faults > 0 {
                     faults -= 1;
                     set(done, fault());
                 }
             });
             result.expect("a durable group");
-            let (flush, writes) = heard.split_last().expect("operations");
+            let (flush, writes) = completed.split_last().expect("operations");
             assert_eq!(*flush, OPS.flush);
             let four_times = [OPS.data; 4].into_iter().chain([OPS.mark; 4]);
             assert_eq!(sorted(writes), four_times.collect::<Vec<_>>());
@@ -230,11 +230,11 @@ fn short_and_interrupted_writes_are_made_again_before_the_flush(engine: Engine) 
 }
 
 fn a_write_that_never_gets_through_fails_its_group(engine: Engine) {
-    let mut bench = Bench::start(engine);
-    let (heard, result) = bench.run(|done| set(done, Ok(0)));
+    let mut fixture = Fixture::start(engine);
+    let (completed, result) = fixture.run(|done| set(done, Ok(0)));
     let kind = result.expect_err("no success").kind();
     assert_eq!(kind, io::ErrorKind::WriteZero);
-    assert!(!heard.contains(&OPS.flush));
+    assert!(!completed.contains(&OPS.flush));
 }
 
 fn any_other_failure_of_a_write_is_final_and_nothing_is_flushed(engine: Engine) {
@@ -248,21 +248,21 @@ fn any_other_failure_of_a_write_is_final_and_nothing_is_flushed(engine: Engine) 
         libc::ECANCELED,
     ] {
         for which in [OPS.data, OPS.mark] {
-            let mut bench = Bench::start(engine);
-            let (heard, result) = bench.run(|done| {
+            let mut fixture = Fixture::start(engine);
+            let (completed, result) = fixture.run(|done| {
                 if done.user == which {
                     set(done, errno(error));
                 }
             });
             assert_eq!(result.expect_err("it").raw_os_error(), Some(error));
-            assert_eq!(sorted(&heard), [OPS.data, OPS.mark]);
+            assert_eq!(sorted(&completed), [OPS.data, OPS.mark]);
         }
     }
 }
 
 fn a_flush_that_does_not_succeed_is_final_whatever_it_says(engine: Engine) {
-    // EINTR too: nobody can tell what such a flush has reached, and a second one may say yes
-    // without having written anything.
+    // EINTR is fatal too. The effect of an interrupted flush is unknown, and a retry may succeed
+    // without writing anything.
     for error in [
         libc::EIO,
         libc::ENOSPC,
@@ -270,52 +270,52 @@ fn a_flush_that_does_not_succeed_is_final_whatever_it_says(engine: Engine) {
         libc::EAGAIN,
         libc::ECANCELED,
     ] {
-        let mut bench = Bench::start(engine);
-        let (heard, result) = bench.run(|done| {
+        let mut fixture = Fixture::start(engine);
+        let (completed, result) = fixture.run(|done| {
             if done.user == OPS.flush {
                 set(done, errno(error));
             }
         });
         assert_eq!(result.expect_err("it").raw_os_error(), Some(error));
-        assert_eq!(heard.len(), 3, "one flush, no second");
+        assert_eq!(completed.len(), 3, "one flush, no second");
     }
 }
 
 fn the_next_group_is_written_meanwhile_and_has_a_flush_of_its_own(engine: Engine) {
-    let (mut bench, flushed) = two_groups(engine);
-    for done in bench.ends(2) {
-        assert!(bench.hear(done).is_none());
+    let (mut fixture, flushed) = two_groups(engine);
+    for done in fixture.ends(2) {
+        assert!(fixture.deliver(done).is_none());
     }
-    // The flush before it began when this group was not written yet.
-    assert!(!bench.executor.is_written());
-    let first = bench.hear(flushed);
+    // The first flush began before this group was written, so it does not cover the group.
+    assert!(!fixture.executor.is_written());
+    let first = fixture.deliver(flushed);
     first.expect("the first group").expect("a flush");
-    assert!(bench.executor.is_written());
-    let (heard, second) = bench.run(|_| ());
-    assert_eq!(heard, [OPS.flush]);
+    assert!(fixture.executor.is_written());
+    let (completed, second) = fixture.run(|_| ());
+    assert_eq!(completed, [OPS.flush]);
     second.expect("a flush");
 }
 
 fn once_a_group_has_failed_nothing_is_heard_of_the_other(engine: Engine) {
-    let (mut bench, mut flushed) = two_groups(engine);
+    let (mut fixture, mut flushed) = two_groups(engine);
     set(&mut flushed, errno(libc::EIO));
-    let first = bench.hear(flushed);
+    let first = fixture.deliver(flushed);
     first.expect("the first group").expect_err("no flush");
-    for done in bench.ends(2) {
-        assert!(bench.hear(done).is_none());
+    for done in fixture.ends(2) {
+        assert!(fixture.deliver(done).is_none());
     }
-    assert!(!bench.executor.is_written(), "and no flush goes out");
+    assert!(!fixture.executor.is_written(), "and no flush goes out");
 
-    let (mut bench, flushed) = two_groups(engine);
-    let mut writes = bench.ends(2);
+    let (mut fixture, flushed) = two_groups(engine);
+    let mut writes = fixture.ends(2);
     set(&mut writes[0], errno(libc::EIO));
-    let ends = writes.into_iter().filter_map(|done| bench.hear(done));
+    let ends = writes.into_iter().filter_map(|done| fixture.deliver(done));
     let ends: Vec<_> = ends.collect();
     assert!(matches!(&ends[..], [Err(_)]), "{ends:?}");
-    assert!(bench.hear(flushed).is_none());
+    assert!(fixture.deliver(flushed).is_none());
 }
 
-/// The operations of a group that nothing goes wrong with.
+/// Returns the operations of a write group when none of them fails.
 fn operations(method: FlushMethod) -> &'static [u64] {
     match method {
         FlushMethod::Dsync => &[OPS.data, OPS.mark],
@@ -325,20 +325,20 @@ fn operations(method: FlushMethod) -> &'static [u64] {
 
 fn every_method_makes_a_group_durable_by_its_own_operations(engine: Engine) {
     for method in FlushMethod::ALL {
-        let mut bench = Bench::by(engine, method);
-        let (heard, result) = bench.run(|_| ());
+        let mut fixture = Fixture::with_method(engine, method);
+        let (completed, result) = fixture.run(|_| ());
         result.expect("a durable group");
-        assert_eq!(sorted(&heard), operations(method), "{method}");
+        assert_eq!(sorted(&completed), operations(method), "{method}");
     }
 }
 
 fn a_broken_chain_is_written_again_whole_before_it_counts(engine: Engine) {
-    // What a kernel answers when the first write falls short: the rest is cancelled.
+    // After a short first write, the kernel cancels the rest of the chain.
     let method = FlushMethod::Thread;
     for first in [|| Ok(512), || errno(libc::EINTR), || errno(libc::EAGAIN)] {
-        let mut bench = Bench::by(engine, method);
+        let mut fixture = Fixture::with_method(engine, method);
         let mut left = 3;
-        let (heard, result) = bench.run(|done| {
+        let (completed, result) = fixture.run(|done| {
             if left > 0 {
                 left -= 1;
                 let to = if done.user == OPS.data {
@@ -350,31 +350,38 @@ fn a_broken_chain_is_written_again_whole_before_it_counts(engine: Engine) {
             }
         });
         result.expect("a durable group");
-        assert_eq!(heard.len(), 6, "a second chain, and no third: {heard:?}");
-        assert_eq!(heard.last(), Some(&OPS.flush));
+        assert_eq!(
+            completed.len(),
+            6,
+            "a second chain, and no third: {completed:?}"
+        );
+        assert_eq!(completed.last(), Some(&OPS.flush));
     }
 }
 
 fn a_failure_anywhere_is_final_by_every_method(engine: Engine) {
     for method in FlushMethod::ALL {
         for which in operations(method) {
-            let mut bench = Bench::by(engine, method);
-            let (heard, result) = bench.run(|done| {
+            let mut fixture = Fixture::with_method(engine, method);
+            let (completed, result) = fixture.run(|done| {
                 if done.user == *which {
                     set(done, errno(libc::EIO));
                 }
             });
             let error = result.expect_err("no success").raw_os_error();
             assert_eq!(error, Some(libc::EIO), "{method}");
-            assert!(heard.len() <= 3, "nothing is tried again: {heard:?}");
+            assert!(
+                completed.len() <= 3,
+                "nothing is tried again: {completed:?}"
+            );
         }
     }
 }
 
 fn an_operation_that_is_cancelled_for_no_reason_is_a_failure(engine: Engine) {
     let method = FlushMethod::Thread;
-    let mut bench = Bench::by(engine, method);
-    let (_, result) = bench.run(|done| {
+    let mut fixture = Fixture::with_method(engine, method);
+    let (_, result) = fixture.run(|done| {
         if done.user == OPS.flush {
             set(done, errno(libc::ECANCELED));
         }

@@ -1,7 +1,8 @@
-//! Which file systems a node takes, and what it says of them.
+//! Tests of which file systems a node accepts, and of its warnings about them.
 
 use crate::common::{
-    Started, TestResult, assert_refused, copy_files, format, get, s, scratch_dir, server, voter,
+    Started, TestResult, assert_refused, copy_files, fixed_voter, format, get, scratch_dir, server,
+    voter,
 };
 use crate::harness::{Need, Trial, brief, trial};
 use quorate_storage::{DataDirError, FsKind, check_data_dir};
@@ -18,7 +19,7 @@ const DURABLE: Need = || {
 
 const TMPFS: Need = || find_tmpfs().map(drop);
 
-/// The build is on a file system that needs no key, and there is a tmpfs.
+/// Requires a writable tmpfs, and a build directory that a node accepts without [`KEY`].
 const DISK_AND_TMPFS: Need = || match quorate_testbed::needs_any_file_system(scratch_dir().path()) {
     true => Err("needs a build directory on a disk".to_owned()),
     false => TMPFS(),
@@ -41,7 +42,7 @@ pub fn all() -> Vec<Trial> {
     ]
 }
 
-/// A directory of this user's own in memory.
+/// Creates a temporary directory on a writable tmpfs.
 fn find_tmpfs() -> Result<TempDir, String> {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let mounts = mounts.lines().filter_map(|line| line.split(' ').nth(1));
@@ -61,9 +62,10 @@ fn a_directory_on_a_durable_file_system_is_taken_and_left_as_it_was() -> TestRes
 }
 
 fn a_durable_file_system_has_no_warning_and_no_risk() -> TestResult {
-    let voter = voter().start()?;
+    let mut voter = voter().start()?;
     let metrics = get(&voter.admin_address(1), "/metrics")?.body;
     assert!(metrics.contains("risk=\"none\"} 0\n"), "{metrics}");
+    voter.stop(1)?;
     assert!(!voter.log(1).contains("acknowledged records"));
     Ok(())
 }
@@ -83,9 +85,9 @@ fn a_directory_in_memory_is_refused_by_name() -> TestResult {
     Ok(())
 }
 
-/// The data directory is on a disk, the folder in it that holds the log is not.
+/// The data directory is on a disk, but its log directory is a symlink into a tmpfs.
 fn a_log_in_memory_is_refused_wherever_its_data_directory_is() -> TestResult {
-    let voter = voter().configure()?;
+    let voter = fixed_voter().configure()?;
     let (config, log) = (voter.config(1), voter.log_dir(1));
     let memory = find_tmpfs()?;
     fs::create_dir(voter.data_dir(1))?;
@@ -105,7 +107,7 @@ fn a_log_in_memory_is_refused_wherever_its_data_directory_is() -> TestResult {
 fn server_refuses_a_data_directory_in_memory() -> TestResult {
     let memory = find_tmpfs()?;
     let data_dir = memory.path().join("data");
-    let voter = voter()
+    let voter = fixed_voter()
         .data_dir(1, &data_dir)
         .setting("log.dirs.any.file.system=");
     let voter = voter.configure()?;
@@ -116,7 +118,7 @@ fn server_refuses_a_data_directory_in_memory() -> TestResult {
 
 fn server_takes_memory_with_the_key() -> TestResult {
     let memory = find_tmpfs()?;
-    let voter = voter().data_dir(1, memory.path()).setting(KEY);
+    let voter = fixed_voter().data_dir(1, memory.path()).setting(KEY);
     let voter = voter
         .setting("internal.metadata.log.segment.bytes=1048576")
         .start()?;
@@ -137,7 +139,7 @@ fn start_refuses_memory_until_the_key_allows_it() -> TestResult {
     assert_refused(&nodes.refused(1, &[]), &["tmpfs", KEY]);
     assert!(!nodes.dir(1).exists());
 
-    nodes.start_with(1, &["--set", KEY]);
+    nodes.start_new(1, &["--set", KEY]);
     nodes.put("color", "blue");
     assert_eq!(
         nodes
@@ -147,7 +149,7 @@ fn start_refuses_memory_until_the_key_allows_it() -> TestResult {
         1
     );
     let metrics = nodes
-        .wait("metrics", s(30), || get(&nodes.admin(1), "/metrics").ok())
+        .wait_for("metrics", || get(&nodes.admin(1), "/metrics").ok())
         .body;
     let sample = "quorate_file_system_risk{file_system=\"tmpfs\",risk=\"lost_at_reboot\"} 1\n";
     assert!(metrics.contains(sample), "{metrics}");

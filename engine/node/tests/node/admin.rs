@@ -1,30 +1,26 @@
-//! The admin listener of real nodes: what it says through their lives, whether its numbers are
-//! those that the quorum itself tells, and what strangers can do to it.
+//! Tests of the admin listener: health checks, the accuracy of metrics, and malformed requests.
 
 #![allow(clippy::disallowed_methods)] // tests have their own time
 
+use crate::common::stranger::resident_bytes;
 use crate::common::{
-    Answered, RawClient, Samples, TestResult, assert_refused, batch, exchange, get, s, scrape,
-    server, voter, voters, wait_for, wait_for_log,
+    Answered, RawClient, Samples, TestResult, WAIT_LIMIT, assert_refused, batch, committed_bytes,
+    exchange, fault_voters, fixed_voter, get, s, scrape, server, voter, voters, wait_for,
 };
 use rustix::process::Signal;
-use std::fs;
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::time::{Duration, Instant};
-
-/// A change of leader, on a busy machine.
-const ELECTION_LIMIT: Duration = s(30);
+use std::time::Instant;
 
 fn ready(address: &str) -> Option<Answered> {
     get(address, "/readyz?verbose").ok()
 }
 
-/// Waits until /readyz gives `status` with `words`.
+/// Waits until `/readyz` responds with `status` and a body that contains `words`.
 fn wait_until_ready_says(address: &str, status: u16, words: &str) -> Answered {
     let what = format!("/readyz of {address} says {status} with {words:?}");
-    wait_for(&what, ELECTION_LIMIT, || {
+    wait_for(&what, || {
         ready(address).filter(|said| said.status == status && said.body.contains(words))
     })
 }
@@ -32,7 +28,7 @@ fn wait_until_ready_says(address: &str, status: u16, words: &str) -> Answered {
 #[test]
 fn version_and_metric_name_the_release_and_its_commit() -> TestResult {
     let voters = voter().start()?;
-    let version = crate::common::quorate(&["--version"], "", s(10)).expect_success();
+    let version = crate::common::quorate(&["--version"], "", WAIT_LIMIT).expect_success();
     let commit = quorate_observe::version::COMMIT;
     let has_repository = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.git")).exists();
     assert!(commit.len() == 7 || !has_repository, "{commit:?}");
@@ -46,15 +42,15 @@ fn version_and_metric_name_the_release_and_its_commit() -> TestResult {
 
 #[test]
 fn a_node_is_ready_with_a_leader_and_live_without_one() -> TestResult {
-    let mut voters = voters(3).start()?;
-    let leader = voters.leader()?.leader_id;
+    let mut voters = fault_voters(3).start()?;
     for id in 1..=3 {
-        let said = wait_until_ready_says(&voters.admin_address(id), 200, "ok\n");
-        assert!(
-            said.body.contains(&format!("node {leader} leads epoch")),
-            "{said:?}"
-        );
+        voters.wait_for(&format!("node {id} is ready and names the leader"), || {
+            let words = format!("node {} leads epoch", voters.try_leader()?.leader_id);
+            let Answered { status, body } = ready(&voters.admin_address(id))?;
+            (status == 200 && body.contains("ok\n") && body.contains(&words)).then_some(())
+        })?;
     }
+    let leader = voters.leader()?.leader_id;
     let alone = leader % 3 + 1;
     let admin = voters.admin_address(alone);
     voters.kill_all(&voters.others(alone))?;
@@ -81,7 +77,7 @@ fn a_node_that_shuts_down_is_not_ready() -> TestResult {
     let leader = voters.leader()?.leader_id;
     let admin = voters.admin_address(leader);
     wait_until_ready_says(&admin, 200, "[+]high-watermark");
-    // Nobody answers when it asks for a successor, so that it waits for one.
+    // With its followers suspended, the leader keeps waiting for a successor during shutdown.
     for follower in voters.others(leader) {
         voters.pause(follower)?;
     }
@@ -91,7 +87,7 @@ fn a_node_that_shuts_down_is_not_ready() -> TestResult {
     Ok(())
 }
 
-/// A sample that must be there.
+/// Returns the value of a metric. Panics if the metric is missing.
 fn sample(samples: &Samples, name: &str) -> f64 {
     let found = samples.get(name);
     *found.unwrap_or_else(|| panic!("{name} is not among {:?}", samples.keys()))
@@ -110,11 +106,16 @@ fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
     }
     let described = voters.leader()?;
     let high_watermark = described.high_watermark.0 as f64;
+    let log = committed_bytes(
+        &voters.log_dir(described.leader_id),
+        described.high_watermark.0,
+    );
+    let logged_batches = quorate_format::batches(&log).count() as f64;
     let raft = |name: &str| format!("kafka_server_raftmetrics_{name}");
     for id in 1..=3 {
         let leads = id == described.leader_id;
         let what = format!("node {id} knows the high watermark");
-        let samples = wait_for(&what, s(10), || {
+        let samples = wait_for(&what, || {
             let samples = scrape(&voters.admin_address(id));
             let known = sample(&samples, &raft("high_watermark"));
             (known == high_watermark).then_some(samples)
@@ -131,7 +132,7 @@ fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
         ] {
             assert_eq!(sample(&samples, &raft(name)), value, "{name} of {id}");
         }
-        // One that stood in the same epoch has voted for itself.
+        // A rival candidate in the same epoch has voted for itself.
         let vote = sample(&samples, &raft("current_vote"));
         assert!(
             vote == f64::from(described.leader_id) || vote == f64::from(id),
@@ -142,10 +143,10 @@ fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
         let groups = sample(&samples, "quorate_log_flush_seconds_count");
         assert!((1.0..=high_watermark).contains(&groups), "{groups}");
         let batches = sample(&samples, "quorate_log_group_batches_sum");
-        assert!(batches >= high_watermark, "one record in each: {batches}");
+        assert!(batches >= logged_batches, "{batches} of {logged_batches}");
         assert_eq!(sample(&samples, "quorate_conflicts_total"), 0.0);
         if leads {
-            check_leader(&samples, high_watermark);
+            check_leader(&samples, high_watermark, logged_batches);
         } else {
             let fetched = sample(&samples, "quorate_fetched_records_total");
             assert!((50.0..=high_watermark).contains(&fetched), "{fetched}");
@@ -157,21 +158,22 @@ fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
     Ok(())
 }
 
-/// Seconds spent in a stage of replication.
+/// Returns the total seconds spent in a stage of replication.
 fn replicated(samples: &Samples, stage: &str) -> f64 {
     let name = format!("quorate_replicate_stage_seconds_sum{{stage=\"{stage}\"}}");
     sample(samples, &name)
 }
 
-/// The leader of a log that ends at `log_end`, of records in one batch each: its own epoch's first
-/// and 50 of a client at least.
-fn check_leader(samples: &Samples, log_end: f64) {
+/// Checks the metrics of a leader that has appended its control records and 50 client records.
+fn check_leader(samples: &Samples, log_end: f64, logged_batches: f64) {
     let records = sample(samples, "quorate_appended_records_total");
     assert!((51.0..=log_end).contains(&records), "{records}");
-    assert_eq!(sample(samples, "quorate_commit_seconds_count"), records);
+    // Commits are timed per batch, and a control batch can hold several records.
+    let commits = records - (log_end - logged_batches);
+    assert_eq!(sample(samples, "quorate_commit_seconds_count"), commits);
     for stage in ["group", "write", "flush", "acknowledge", "answer", "total"] {
         let name = format!("quorate_commit_stage_seconds_count{{stage=\"{stage}\"}}");
-        assert_eq!(sample(samples, &name), records, "{stage}");
+        assert_eq!(sample(samples, &name), commits, "{stage}");
     }
     let queue = "quorate_commit_stage_seconds_count{stage=\"queue\"}";
     assert_eq!(sample(samples, queue), 50.0, "what clients sent");
@@ -184,7 +186,7 @@ fn check_leader(samples: &Samples, log_end: f64) {
         "of two followers: {wire}"
     );
     let average = sample(samples, "kafka_server_raftmetrics_commit_latency_avg");
-    let expected = commit / records * 1000.0;
+    let expected = commit / commits * 1000.0;
     assert!(
         (average - expected).abs() < expected / 100.0,
         "{average} {expected}"
@@ -209,12 +211,12 @@ fn status_is_the_same_at_every_node() -> TestResult {
     let described = voters.leader()?;
     for id in 1..=3 {
         let what = format!("node {id} shows what the leader knows");
-        let status = wait_for(&what, s(20), || {
+        let status = wait_for(&what, || {
             let said = get(&voters.admin_address(id), "/api/status").ok()?;
             let status: serde_json::Value = serde_json::from_str(&said.body).ok()?;
             let replicas = status["quorum"]["replicas"].as_array()?.clone();
             let caught_up = |one: &serde_json::Value| one["lag"].as_i64() == Some(0);
-            // A follower is ready once it has heard of a high watermark.
+            // A follower is ready once it has received a high watermark.
             let is_whole = status["ready"] == true
                 && status["quorum"]["is_leaders_view"] == true
                 && status["quorum"]["high_watermark"].as_i64() >= Some(described.high_watermark.0);
@@ -226,11 +228,9 @@ fn status_is_the_same_at_every_node() -> TestResult {
     Ok(())
 }
 
-// ---- where it listens --------------------------------------------------------------------------
-
 #[test]
 fn a_busy_admin_port_is_refused() -> TestResult {
-    let voter = voter().format()?;
+    let voter = fixed_voter().format()?;
     let address = voter.admin_address(1);
     let _taken = TcpListener::bind(&address)?;
     let words = [&*address, "admin.listener", "in use"];
@@ -243,7 +243,7 @@ fn port_zero_is_named_in_the_log_and_none_is_nowhere() -> TestResult {
     let named = |address: &str| -> TestResult<Option<String>> {
         let setting = format!("admin.listener={address}");
         let mut voter = voter().setting(setting).start()?;
-        wait_for_log(&voter, 1, &["state changed"]);
+        voter.wait_for_log(1, &["state changed"]);
         let log = voter.log(1);
         let rest = log.split_once("admin listener on http://");
         let named = rest.and_then(|(_, rest)| rest.split('/').next());
@@ -258,23 +258,13 @@ fn port_zero_is_named_in_the_log_and_none_is_nowhere() -> TestResult {
     Ok(())
 }
 
-// ---- strangers ---------------------------------------------------------------------------------
-
-/// Memory of a process, in KiB.
-fn resident_kib(pid: u32) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("a process");
-    let line = status.lines().find(|line| line.starts_with("VmRSS:"));
-    let number = line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
-    number.expect("a size")
-}
-
 #[test]
 fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
     let mut voter = voter().start()?;
     let admin = voter.admin_address(1);
     let pid = voter.process(1).expect("it runs");
     wait_until_ready_says(&admin, 200, "ok\n");
-    let before = resident_kib(pid);
+    let before = resident_bytes(pid);
 
     for (bytes, status) in [
         (
@@ -296,12 +286,12 @@ fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
     assert_eq!((head.status, &*head.body), (200, ""));
     let mut endless = b"GET / HTTP/1.1\r\n".to_vec();
     endless.extend(b"A: b\r\n".repeat(10_000));
-    // Refused while it still sends: the response may be lost on the way.
+    // The node closes the connection while the client is sending, so the response may be lost.
     if let Ok(said) = exchange(&admin, &endless) {
         assert_eq!(said.status, 431);
     }
 
-    // Slow, silent and vanishing ones, while a client commits and a probe asks.
+    // Stalled and abandoned connections must block neither commits nor health checks.
     let mut slow: Vec<TcpStream> = Vec::new();
     let mut client = RawClient::connect(&voter.address(1))?;
     let begun = Instant::now();
@@ -328,7 +318,7 @@ fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
         sample(&samples, "process_open_fds") < 200.0,
         "connections are bounded"
     );
-    let grown = resident_kib(pid).saturating_sub(before);
+    let grown = resident_bytes(pid).saturating_sub(before) / 1024;
     assert!(grown < 32 * 1024, "memory grew by {grown} KiB");
     voter.stop(1)?;
     Ok(())

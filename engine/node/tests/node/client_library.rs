@@ -1,13 +1,13 @@
-//! The client library against a real node, on each loop that a program may have.
+//! Tests the client library against a real node, on each supported async runtime.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-/// The program that the documentation of `quorate-client` shows.
+/// The example from the documentation of `quorate-client`.
 #[allow(dead_code)] // its `main`, which wants the default port
 #[path = "../../../../client/examples/append_and_read.rs"]
 mod example;
 
-use crate::common::{TestResult, voter};
+use crate::common::{FIRST_OFFSET, TestResult, voter};
 use quorate_client::{Client, ListenerKind, OffsetSpec, run};
 use tokio::runtime::Builder;
 
@@ -26,7 +26,7 @@ fn documented_program_appends_and_reads_on_every_loop() -> TestResult {
         .expect("a loop")
         .block_on(program())
         .expect("on one thread");
-    // It is tokio-uring, where that is allowed.
+    // The library's runtime is tokio-uring where io_uring is available.
     run(program()).expect("a loop").expect("on the library's");
 
     let end = threads.block_on(async {
@@ -34,7 +34,6 @@ fn documented_program_appends_and_reads_on_every_loop() -> TestResult {
         let mut client = Client::connect(&bootstrap, ListenerKind::Client).await?;
         client.list_offsets(OffsetSpec::Latest).await
     });
-    // The first record is the leader's own.
-    assert_eq!(end?.0, 1 + 3 * 2);
+    assert_eq!(end?.0, FIRST_OFFSET + 3 * 2);
     Ok(())
 }

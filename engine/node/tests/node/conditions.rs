@@ -1,7 +1,7 @@
-//! Each condition, its refusals and its limits, on one real node.
+//! Tests of conditional writes on a single node: each condition, its errors and its limits.
 
 use crate::common::keys::{client_of, failure_of, gzipped, offset_of, set_policy, with_conditions};
-use crate::common::{TestResult, assert_refused, commit_offset, read_all, run, s, voter};
+use crate::common::{TestResult, assert_refused, commit_offset, fixed_voter, read_all, voter};
 use quorate_client::{
     BatchBuilder, Bytes, Condition, ErrorCode, KeyError, NewRecord, Offset, Write,
 };
@@ -34,7 +34,7 @@ fn assert_fails<T: std::fmt::Debug>(result: Result<T, KeyError>, code: ErrorCode
 
 #[tokio::test]
 async fn batch_is_stored_only_if_all_conditions_on_keys_hold() -> TestResult {
-    let voter = with_conditions(voter().start()?);
+    let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let first = client.write(&[put_if("lock", Condition::Absent)]).await?;
     let second = client
@@ -114,10 +114,10 @@ async fn end_ignores_control_records_and_parts_need_one_batch() -> TestResult {
     Ok(())
 }
 
-/// Small compressed batches are checked on the loop, and large ones on another thread.
+/// Small compressed batches are checked on the event loop, and large ones on a worker thread.
 #[tokio::test]
 async fn condition_is_never_ignored_with_or_without_compression() -> TestResult {
-    let mut voter = voter().start()?;
+    let mut voter = fixed_voter().start()?;
     let client = client_of(&voter).await?;
     let (absent, large) = (("quorate.if.absent", ""), vec![7; 1 << 20]);
     let forms = [
@@ -205,7 +205,7 @@ async fn condition_is_never_ignored_with_or_without_compression() -> TestResult 
 
 #[tokio::test]
 async fn above_the_limit_new_keys_are_refused_and_deletes_work() -> TestResult {
-    let voter = voter().start()?;
+    let voter = fixed_voter().start()?;
     let client = client_of(&voter).await?;
     client
         .write(&["a", "b", "c"].map(|key| Write::put(key, "old")))
@@ -233,8 +233,7 @@ async fn above_the_limit_new_keys_are_refused_and_deletes_work() -> TestResult {
 
 #[test]
 fn conditions_on_keys_and_retention_exclude_each_other_in_both_orders() -> TestResult {
-    let voter = with_conditions(voter().start()?);
-    run(voter.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    let voter = voter().start()?;
     let delete = "cleanup.policy=delete";
     assert_refused(&set_policy(&voter, &[delete]), &["exclude each other"]);
     set_policy(&voter, &[delete, "conditions=end"]).expect_success();
@@ -256,10 +255,10 @@ fn conditions_on_keys_and_retention_exclude_each_other_in_both_orders() -> TestR
 
 #[tokio::test]
 async fn failed_conditions_fill_no_quota_and_a_full_log_releases_a_lock() -> TestResult {
-    let voter = with_conditions(voter().setting("log.max.bytes=100000").start()?);
+    let voter = voter().setting("log.max.bytes=100000").start()?;
     let client = client_of(&voter).await?;
     let token = client.write(&[put_if("lock", Condition::Absent)]).await?;
-    // More than the room for refusals, so the last ones leave no record.
+    // These failures exceed the space reserved for logging them, so the last ones leave no record.
     for _ in 0..70 {
         let mut rivals = tokio::task::JoinSet::new();
         for client in std::iter::repeat_n(client.clone(), 100) {

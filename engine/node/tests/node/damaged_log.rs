@@ -1,18 +1,20 @@
-//! A disk that changes what it holds: what is damaged is named and never given out, and the node
-//! goes on with all else.
+//! Tests of corruption on disk. A node reports a damaged batch and never serves it, but keeps
+//! serving all other batches.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{RawClient, TestResult, batch, quorate, s, scrape, voter, wait_for};
+use crate::common::{
+    FIRST_OFFSET, RawClient, TestResult, WAIT_LIMIT, batch, quorate, scrape, voter, wait_for,
+};
 use serde_json::Value;
 use std::fs;
 
-/// `CORRUPT_MESSAGE`.
+/// Kafka's error code `CORRUPT_MESSAGE`.
 const CORRUPT: i16 = 2;
 
-/// Appends a record, as soon as the server leads.
+/// Appends a record, and retries until the node accepts it.
 fn append(client: &mut RawClient, value: &[u8]) {
-    wait_for("an append", s(20), || {
+    wait_for("an append", || {
         let appended = client.produce(&batch(value)).expect("an answer");
         (appended.error == 0).then_some(())
     });
@@ -22,7 +24,6 @@ fn append(client: &mut RawClient, value: &[u8]) {
 fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> TestResult {
     let mut voter = voter().start()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    // Offset 0 is the leader's own record.
     for number in 0..100_u8 {
         append(&mut client, &[number; 10_000]);
     }
@@ -34,23 +35,28 @@ fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> 
     let mut bytes = sound.clone();
     let value = [40_u8; 10_000];
     let at = bytes.windows(value.len()).position(|bytes| bytes == value);
-    bytes[at.expect("record 41") + 5000] ^= 1;
+    bytes[at.expect("record 40") + 5000] ^= 1;
     fs::write(&segment, bytes).expect("a damaged segment");
 
-    // Closed cleanly, it is not read at the start.
+    // After a clean shutdown, recovery does not scan the segment.
     voter.start_all()?;
     let mut client = RawClient::connect(&voter.address(1))?;
     append(&mut client, b"it leads");
-    let mut error_at = |offset| client.fetch(offset, 0).expect("an answer").error;
-    assert_eq!(error_at(40), 0);
-    assert_eq!(error_at(41), CORRUPT);
-    assert_eq!(error_at(41), CORRUPT, "whoever asks again is told again");
-    assert_eq!(error_at(60), 0);
-    assert_eq!(error_at(100), 0);
+    let mut error_at = |number| {
+        client
+            .fetch(FIRST_OFFSET + number, 0)
+            .expect("an answer")
+            .error
+    };
+    assert_eq!(error_at(39), 0);
+    assert_eq!(error_at(40), CORRUPT);
+    assert_eq!(error_at(40), CORRUPT, "whoever asks again is told again");
+    assert_eq!(error_at(59), 0);
+    assert_eq!(error_at(99), 0);
     let samples = scrape(&voter.admin_address(1));
-    // The node's own reads in the background may have met the batch too.
+    // The node's background reads may have found the damaged batch too.
     assert!(samples["quorate_log_read_faults_total"] >= 2.0);
-    let line = wait_for("the fault in the log", s(5), || {
+    let line = wait_for("the fault in the log", || {
         let text = voter.log(1);
         let line = text.lines().find(|line| line.contains("is damaged"));
         line.map(str::to_owned)
@@ -59,7 +65,10 @@ fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> 
         line.contains("00000000000000000000.log is corrupt at byte"),
         "{line}"
     );
-    assert!(line.contains("offset 41:"), "{line}");
+    assert!(
+        line.contains(&format!("offset {}:", FIRST_OFFSET + 40)),
+        "{line}"
+    );
     assert!(
         client
             .produce(&batch(b"it goes on"))
@@ -75,7 +84,7 @@ fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> 
         "--progress",
         &log_dir.to_string_lossy(),
     ];
-    let verified = quorate(&arguments, "", s(20));
+    let verified = quorate(&arguments, "", WAIT_LIMIT);
     assert_eq!(verified.status.code(), Some(1));
     let json: Value = serde_json::from_str(&verified.stdout).expect("an object");
     assert_eq!(json["sound"], false);
@@ -84,7 +93,7 @@ fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> 
     assert!(json["fault"]["position"].as_u64() > Some(400_000), "{json}");
 
     fs::write(&segment, sound).expect("a sound segment");
-    let verified = quorate(&arguments, "", s(20));
+    let verified = quorate(&arguments, "", WAIT_LIMIT);
     assert_eq!(verified.status.code(), Some(0), "{}", verified.stderr);
     let json: Value = serde_json::from_str(&verified.stdout).expect("an object");
     assert_eq!(json["sound"], true);

@@ -1,6 +1,6 @@
-//! Metrics have the values that dashboards expect.
+//! Tests that metrics have the values that dashboards expect.
 
-use crate::common::{TestResult, s, scrape, voter, voters, wait_for};
+use crate::common::{TestResult, scrape, voter, voters, wait_for};
 
 #[test]
 fn a_follower_counts_the_traffic_of_its_raft_channel() -> TestResult {
@@ -12,9 +12,9 @@ fn a_follower_counts_the_traffic_of_its_raft_channel() -> TestResult {
             .map(|name| samples[&format!("kafka_server_raftchannelmetrics_{name}_total")])
     };
     let before = read();
-    // Of two voters, the follower must fetch and acknowledge a record before its commit.
+    // With two voters, a record commits only after the follower has fetched it.
     voters.append(&"x".repeat(500_000))?;
-    let grown = wait_for("all four have grown", s(20), || {
+    let grown = wait_for("all four have grown", || {
         let grown: Vec<f64> = read()
             .iter()
             .zip(before)
@@ -32,6 +32,9 @@ fn a_group_of_one_batch_is_in_the_bucket_of_one() -> TestResult {
     let read = || scrape(&voter.admin_address(1))["quorate_log_group_batches_bucket{le=\"1\"}"];
     let before = read();
     voter.append("one\n")?;
-    assert_eq!(read(), before + 1.0);
+    let after = wait_for("the group is counted", || {
+        Some(read()).filter(|count| *count > before)
+    });
+    assert_eq!(after, before + 1.0);
     Ok(())
 }

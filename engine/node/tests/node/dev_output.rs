@@ -1,31 +1,28 @@
-//! The lines of `quorate dev` where there is no terminal, such as in a pipe or a log.
+//! Tests the output of `quorate dev` when it is not attached to a terminal.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{QUORATE, Running, TestResult, s, scratch_dir, wait_for};
-use quorate_testbed::{MachineLock, PortBlock};
-use rustix::process::Signal;
+use crate::common::{QUORATE, TestResult, cluster};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 #[test]
 fn without_a_terminal_dev_names_the_leader_the_addresses_and_how_to_stop() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut dev = Command::new(QUORATE)
+    let mut cluster = cluster()?;
+    let mut command = Command::new(QUORATE);
+    command
         .args(["dev", "--voters", "1", "--base-port"])
-        .arg(ports.base().to_string())
+        .arg(cluster.base_port().to_string())
         .arg("--dir")
-        .arg(dir.path())
+        .arg(cluster.directory().join("data"))
         .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()?;
+        .stdout(Stdio::piped());
+    cluster.spawn(1, &mut command)?;
+    let dev = cluster.process_mut(1).expect("a process");
+    let pid = dev.id();
     let mut lines = BufReader::new(dev.stdout.take().expect("piped")).lines();
     let mut said = Vec::new();
-    // Without such a line this ends with the voters, after a minute at most.
+    // This loop cannot hang, because `quorate dev` exits if its voters elect no leader.
     while !said
         .last()
         .is_some_and(|line: &String| line.contains("to stop"))
@@ -34,14 +31,10 @@ fn without_a_terminal_dev_names_the_leader_the_addresses_and_how_to_stop() -> Te
     }
     let last = &said[said.len() - 3..];
     assert!(last[0].starts_with("voter 1 leads epoch"), "{last:?}");
-    let address = format!("clients connect to 127.0.0.1:{}", ports.base());
+    let address = format!("clients connect to 127.0.0.1:{}", cluster.base_port());
     assert_eq!(last[1], address);
-    assert!(last[2].contains(&format!("kill {}", dev.id())), "{last:?}");
-    assert!(Running::new(dev.id() as i32).signal(Signal::TERM));
-    let status = wait_for("quorate dev stops", s(30), || {
-        dev.try_wait().expect("a child")
-    });
-    assert!(status.success(), "{status}");
+    assert!(last[2].contains(&format!("kill {pid}")), "{last:?}");
+    cluster.stop(1)?;
     let end: Vec<_> = lines.map(|line| line.expect("text")).collect();
     assert_eq!(
         end,

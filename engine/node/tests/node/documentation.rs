@@ -1,11 +1,12 @@
-//! What the pages name is there: metrics, commands, flags, files, headings, packages, limits.
+//! Checks the metrics, commands, flags, links, crates and limits in the documentation against the
+//! code.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use super::pages::{Page, pages, quoted, root};
 use crate::common;
 
-use common::{TestResult, get, quorate, run, s, voter};
+use common::{TestResult, WAIT_LIMIT, get, quorate, run, voter};
 use quorate_config::keys;
 use quorate_config::keys::{Absent, Key};
 use quorate_format::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES};
@@ -15,7 +16,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The words of `text` that consist of the letters of a name.
+/// Splits `text` into identifiers.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'))
 }
@@ -44,7 +45,7 @@ fn every_metric_that_a_page_names_is_there() -> TestResult {
     Ok(())
 }
 
-/// What a link to a heading has behind its `#`.
+/// Returns the URL fragment that links to a Markdown heading.
 fn anchor(heading: &str) -> String {
     let letters = heading.to_lowercase().replace(' ', "-");
     letters
@@ -92,7 +93,7 @@ fn every_file_that_a_page_names_is_there() {
     }
 }
 
-/// All Rust sources of the workspace, as one text.
+/// Returns the concatenated Rust sources of the workspace.
 fn sources() -> String {
     let mut all = String::new();
     let mut dirs: Vec<PathBuf> = ["engine", "storage", "net", "client", "bench"]
@@ -127,7 +128,7 @@ fn every_test_that_the_page_of_cases_names_is_there() {
     assert!(named > 20, "{named} tests named");
 }
 
-/// A row links to files, and the text of each link is a test in that file.
+/// Each row of the table links to source files, and the link text names a test in that file.
 #[test]
 fn every_guarantee_of_the_readme_names_a_test() {
     let readme = Page::read("README.md").text;
@@ -171,7 +172,7 @@ fn every_command_and_flag_that_a_page_shows_is_known() {
             let arguments = [&names[..], &["--help"]].concat();
             let help = help_of
                 .entry(names.join(" "))
-                .or_insert_with(|| quorate(&arguments, "", s(10)));
+                .or_insert_with(|| quorate(&arguments, "", WAIT_LIMIT));
             let place = format!("{} shows {line}", page.name);
             assert!(help.status.success(), "{place}: {help:?}");
             for flag in parts.iter().filter(|part| part.starts_with("--")) {
@@ -195,7 +196,7 @@ fn every_package_and_test_that_a_cargo_command_names_is_there() {
         "1",
     ]);
     cargo.current_dir(root());
-    let metadata = run(cargo, "", s(60)).expect_success();
+    let metadata = run(cargo, "", WAIT_LIMIT).expect_success();
     let metadata: Value = serde_json::from_str(&metadata).expect("JSON");
     let packages = metadata["packages"].as_array().expect("packages");
     let is_package = |name: &str| packages.iter().any(|package| package["name"] == name);
@@ -241,7 +242,7 @@ fn every_package_and_test_that_a_cargo_command_names_is_there() {
     assert!(named > 10, "{named} names on all pages");
 }
 
-/// The default of a key, as it stands in docs/configuration.md.
+/// Returns the default value of a configuration key.
 fn default_of(key: &Key) -> &'static str {
     match key.default {
         Absent::Value(value) => value,
@@ -249,7 +250,7 @@ fn default_of(key: &Key) -> &'static str {
     }
 }
 
-/// The same as a number, divided by `unit`.
+/// Returns the numeric default of a configuration key, divided by `unit`.
 fn number(key: &Key, unit: u64) -> u64 {
     default_of(key).parse::<u64>().expect("a number") / unit
 }

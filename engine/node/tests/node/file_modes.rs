@@ -1,6 +1,6 @@
-//! Other users of the machine cannot read records, whatever the mode of the directory is.
+//! Tests that other users of the machine cannot read records, regardless of the directory's mode.
 
-use crate::common::{TestResult, run, s, voter, wait_for_log};
+use crate::common::{TestResult, WAIT_LIMIT, run, voter};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ fn new_files_give_others_no_access_and_a_start_warns_of_old_ones() -> TestResult
         (["checkpoint", "--to"], &export),
     ] {
         let command = voter.client(&[first, second, &path.to_string_lossy()]);
-        run(command, "", s(60)).expect_success();
+        run(command, "", WAIT_LIMIT).expect_success();
     }
     voter.stop(1)?;
     let entries = [&dir, &log, &export].map(|folder| folder.read_dir().expect("a folder"));
@@ -40,13 +40,18 @@ fn new_files_give_others_no_access_and_a_start_warns_of_old_ones() -> TestResult
             "{file:?}"
         );
     }
+
+    // The node checks the modes at startup, so only a restart examines the new files.
+    for path in [&dir, &log] {
+        fs::set_permissions(path, Permissions::from_mode(0o755))?;
+    }
+    voter.restart(1)?;
+    voter.stop(1)?;
     assert!(!voter.log(1).contains(WARNING));
 
     let segment = log.join("00000000000000000000.log");
-    for (path, mode) in [(&dir, 0o755), (&log, 0o755), (&segment, 0o644)] {
-        fs::set_permissions(path, Permissions::from_mode(mode))?;
-    }
+    fs::set_permissions(segment, Permissions::from_mode(0o644))?;
     voter.restart(1)?;
-    wait_for_log(&voter, 1, &[WARNING, "chmod"]);
+    voter.wait_for_log(1, &[WARNING, "chmod"]);
     Ok(())
 }

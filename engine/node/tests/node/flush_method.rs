@@ -1,8 +1,8 @@
-//! `quorate format` tries out how the disk is best flushed, and the node does as it found.
+//! Tests that `quorate format` benchmarks the flush methods, and that the node uses the chosen one.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{Finished, QUORATE, TestResult, run, s, scrape, voter};
+use crate::common::{Finished, QUORATE, TestResult, WAIT_LIMIT, fixed_voter, run, scrape};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::Voters;
 use serde_json::Value;
@@ -13,12 +13,12 @@ use std::process::Command;
 fn format(config: &Path, more: &[&str]) -> Finished {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--config"]).arg(config).args(more);
-    run(command, "", s(60))
+    run(command, "", WAIT_LIMIT)
 }
 
 #[test]
 fn format_tries_the_methods_once_for_a_device_and_stores_the_table() -> TestResult {
-    let voter = voter().configure()?;
+    let voter = fixed_voter().configure()?;
     let (config, data_dir) = (voter.config(1), voter.data_dir(1));
     let said = format(config, &[]).expect_success();
     let stored = fs::read(data_dir.join("flush-method"))?;
@@ -43,11 +43,11 @@ fn format_tries_the_methods_once_for_a_device_and_stores_the_table() -> TestResu
     });
     assert_eq!(left.count(), 0, "the probe cleans up");
 
-    // A second time: nothing is measured, nothing changes.
+    // A second run on the same device neither measures nor changes anything.
     let again = format(config, &["--ignore-formatted"]).expect_success();
     assert!(!again.contains("idle"), "{again}");
     assert_eq!(fs::read(data_dir.join("flush-method"))?, stored);
-    // Unless the directory has come to another device.
+    // The benchmark runs again if the directory has moved to another device.
     let moved = String::from_utf8(stored)
         .unwrap()
         .replace("\"device\": \"", "\"device\": \"9");
@@ -57,7 +57,7 @@ fn format_tries_the_methods_once_for_a_device_and_stores_the_table() -> TestResu
     Ok(())
 }
 
-/// The log of a node since its first start, after one more with some appends.
+/// Starts the node, appends 15 records and stops it. Returns the log output of all its runs.
 fn log_of_run(voter: &mut Voters) -> TestResult<String> {
     voter.start_all()?;
     for _ in 0..5 {
@@ -76,14 +76,14 @@ fn log_of_run(voter: &mut Voters) -> TestResult<String> {
 fn a_node_flushes_as_it_is_told() -> TestResult {
     for method in FlushMethod::ALL.map(FlushMethod::name) {
         for placement in ["fused", "split"] {
-            let voter = voter().setting(format!("quorate.cores={placement}"));
-            // Split by the configuration, fused by what is stored.
+            let voter = fixed_voter().setting(format!("quorate.cores={placement}"));
+            // One case takes the method from the configuration, and the other from the stored file.
             let mut voter = match placement {
                 "split" => voter.setting(format!("log.flush.method={method}")),
                 _ => voter.flush_method(method),
             }
             .format()?;
-            // A LeaderChange record each time, and five times three.
+            // Each run adds a LeaderChange record and 15 client records.
             for expected_end in [16, 32] {
                 let log = log_of_run(&mut voter)?;
                 let chosen = format!("flush_method={method}");
@@ -96,7 +96,7 @@ fn a_node_flushes_as_it_is_told() -> TestResult {
     Ok(())
 }
 
-/// Where a whole, cleanly closed log ends.
+/// Verifies that the log is intact and was closed cleanly, and returns its end offset.
 fn stored_end(voter: &Voters) -> i64 {
     let report = quorate_storage::verify_dir(&voter.log_dir(1), &mut |_, _| ());
     let report = report.expect("a whole log");
@@ -113,7 +113,7 @@ fn unusable_flush_method_file_is_logged_and_ignored() -> TestResult {
             "on device 99:99",
         ),
     ] {
-        let mut voter = voter().format()?;
+        let mut voter = fixed_voter().format()?;
         fs::write(voter.data_dir(1).join("flush-method"), content)?;
         let log = log_of_run(&mut voter)?;
         assert!(log.contains(told), "{told} is not in {log}");

@@ -1,11 +1,13 @@
-//! A node that forgot who it is, what it promised or what it held does not start, and says what is
-//! where. A start that is refused changes nothing, so whatever was lost can still be put back.
+//! Tests that a formatted node refuses to start if it has lost its identity, its vote or its log.
+//!
+//! The error names the affected file. A refused start changes nothing on disk, so the operator can
+//! still put back what was lost.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    TestResult, assert_refused, contents, format, pause, read_all, run, s, server, server_command,
-    voter, voters, wait_for,
+    FailureDetection, TestResult, assert_refused, contents, fixed_voter, fixed_voters, format,
+    pause, read_all, server, voters, wait_for,
 };
 use quorate_testbed::{CLUSTER_ID, Voters};
 use serde_json::Value;
@@ -13,9 +15,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// A voter on its own that committed so many records and was killed.
+/// Returns a single voter that has committed this number of records and has then been killed.
 fn used(records: usize) -> TestResult<Voters> {
-    let mut voter = voter().start()?;
+    let mut voter = fixed_voter().start()?;
     if records > 0 {
         voter.append(&"a record\n".repeat(records))?;
     }
@@ -23,19 +25,18 @@ fn used(records: usize) -> TestResult<Voters> {
     Ok(voter)
 }
 
-/// # Panics
-/// Unless the start is refused for the reasons that `words` name, and changed nothing.
+/// Asserts that the node refuses to start with an error that contains `words`, and changes no file.
 fn assert_start_refused(voter: &Voters, words: &[&str]) {
     let before = contents(&voter.data_dir(1));
     assert_refused(&server(voter.config(1)), words);
     assert_eq!(contents(&voter.data_dir(1)), before, "{words:?}");
 }
 
-/// A voter whose disk was wiped has forgotten its votes and its records: it never starts by itself
-/// as if it were new, not even if that happened to a majority.
+/// A wiped voter has lost its votes and its records, so it must not start as a new node, even if a
+/// majority was wiped.
 #[test]
 fn wiped_voters_do_not_start_and_elect_nobody() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).start()?;
     voters.append("kept\n")?;
     let leader = voters.leader()?.leader_id;
     voters.kill_all(&[1, 2, 3])?;
@@ -43,7 +44,7 @@ fn wiped_voters_do_not_start_and_elect_nobody() -> TestResult {
         let dir = voters.data_dir(id);
         fs::remove_dir_all(voters.log_dir(id))?;
         fs::remove_file(dir.join("meta.properties"))?;
-        let refused = run(server_command(voters.config(id)), "", s(20));
+        let refused = server(voters.config(id));
         assert_refused(&refused, &["is not formatted", &dir.to_string_lossy()]);
         assert!(!voters.log_dir(id).exists());
     }
@@ -52,7 +53,7 @@ fn wiped_voters_do_not_start_and_elect_nobody() -> TestResult {
 
 #[test]
 fn a_data_directory_that_is_not_there_is_not_made() -> TestResult {
-    let voter = voter().configure()?;
+    let voter = fixed_voter().configure()?;
     let dir = voter.data_dir(1);
     let words = ["is not formatted", &dir.to_string_lossy()];
     assert_refused(&server(voter.config(1)), &words);
@@ -63,7 +64,7 @@ fn a_data_directory_that_is_not_there_is_not_made() -> TestResult {
     Ok(())
 }
 
-/// meta.properties says that there was a log.
+/// The existence of `meta.properties` proves that the directory once had a log.
 #[test]
 fn start_without_the_log_or_its_segments_is_refused() -> TestResult {
     let voter = used(3)?;
@@ -71,7 +72,7 @@ fn start_without_the_log_or_its_segments_is_refused() -> TestResult {
     fs::rename(&log, &away)?;
     assert_start_refused(&voter, &["its log is missing"]);
 
-    // The directory is there, its segments are not.
+    // Restore the log directory, but delete its segments.
     fs::rename(&away, &log)?;
     for entry in fs::read_dir(&log)? {
         let path = entry?.path();
@@ -107,7 +108,7 @@ fn start_with_a_missing_or_damaged_quorum_state_is_refused() -> TestResult {
         let text = String::from_utf8(good)?;
         fs::write(&file, text.replacen("Epoch\":1", "Epoch\":3", 1))?;
         assert_start_refused(&voter, &[&path, "checksum"]);
-        // As it was, with a key that a later release may add.
+        // The original content is accepted, even with an unknown key from a later release.
         let text = without_checksum(&text);
         let extended = text.replacen('{', "{\"aLaterKey\":[1,{}],", 1);
         fs::write(&file, extended)?;
@@ -116,7 +117,7 @@ fn start_with_a_missing_or_damaged_quorum_state_is_refused() -> TestResult {
     Ok(())
 }
 
-/// An older copy of the vote file knows fewer epochs than the log.
+/// An outdated vote file has a lower epoch than the log.
 #[test]
 fn start_with_an_older_copy_of_quorum_state_is_refused() -> TestResult {
     let mut voter = used(1)?;
@@ -129,13 +130,13 @@ fn start_with_an_older_copy_of_quorum_state_is_refused() -> TestResult {
     Ok(())
 }
 
-/// The vote file as Kafka and release 0.3.0 write it.
+/// Removes the checksum from a vote file, which gives the format of Kafka and of release 0.3.0.
 fn without_checksum(text: &str) -> String {
     let (before, _) = text.rsplit_once(',').expect("a last key");
     format!("{before}}}")
 }
 
-/// A flipped bit in the vote file would make this voter's epoch one that no other voter accepts.
+/// A flipped bit in the vote file could produce an epoch that no other voter accepts.
 #[test]
 fn a_vote_file_with_an_epoch_far_ahead_of_the_log_is_refused() -> TestResult {
     let voter = used(1)?;
@@ -149,21 +150,21 @@ fn a_vote_file_with_an_epoch_far_ahead_of_the_log_is_refused() -> TestResult {
     Ok(())
 }
 
-/// Killed at any moment of start and election, the node finds a whole vote file, and no epoch is
-/// ever led twice.
+/// A crash during startup or an election leaves an intact vote file, whose epoch never decreases.
 #[test]
 fn a_node_killed_at_any_moment_starts_again_in_a_later_epoch() -> TestResult {
-    let mut voter = voter().format()?;
+    let mut voter = fixed_voter().format()?;
     let file = voter.log_dir(1).join("quorum-state");
     let mut last = 0;
     for round in 0..40_u64 {
-        voter.start(1)?;
         let begin = fs::metadata(&file).and_then(|meta| meta.modified()).ok();
+        voter.start(1)?;
         if round % 2 == 0 {
+            // The delay is the input, because it chooses the moment of the crash.
             pause(Duration::from_millis(round % 20));
         } else {
-            // The moment after the file was replaced.
-            wait_for("an election", s(20), || {
+            // Crash right after the vote file was replaced.
+            wait_for("an election", || {
                 let now = fs::metadata(&file).and_then(|meta| meta.modified()).ok();
                 (now != begin).then_some(())
             });
@@ -178,8 +179,8 @@ fn a_node_killed_at_any_moment_starts_again_in_a_later_epoch() -> TestResult {
     }
     voter.start_all()?;
     voter.stop(1)?;
-    // A spare segment may be half prepared, and the note of the log's end always has that ending;
-    // no half-written state file is left.
+    // No partial state file may remain. The spare segment may be incomplete, and the file with the
+    // log end offset always ends in `.tmp`.
     let left: Vec<_> = contents(&voter.data_dir(1))
         .into_iter()
         .map(|(path, _)| path.file_name().expect("a file").to_owned())
@@ -192,7 +193,7 @@ fn a_node_killed_at_any_moment_starts_again_in_a_later_epoch() -> TestResult {
     Ok(())
 }
 
-/// Each change of the configuration that contradicts the directory is refused with both values.
+/// The error shows both the configured value and the stored value.
 #[test]
 fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() -> TestResult {
     let mut voter = used(1)?;
@@ -239,7 +240,7 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
     let twice = format!("{voters},1@127.0.0.1:9");
     with(&voters, &twice, &["controller.quorum.voters", "1"]);
 
-    // Trailing spaces are none of a value, and as it was it starts.
+    // The original configuration still works, and trailing spaces are ignored.
     fs::write(voter.config(1), text.replace("node.id=1", "node.id=1  "))?;
     voter.start_all()?;
     let leader = voter.leader()?;
@@ -252,8 +253,8 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
     Ok(())
 }
 
-/// Without `controller.quorum.voters` a node is an observer. One that has voted must not become one
-/// by a slip: its vote would be missing, and after that any list of voters would fit.
+/// Without `controller.quorum.voters`, a node is an observer. A voter must not become one by
+/// accident, because the quorum would lose its vote and the node would then accept any voter list.
 #[test]
 fn a_used_voter_without_configured_voters_is_refused_and_keeps_its_stored_voters() -> TestResult {
     let mut voter = used(1)?;
@@ -274,7 +275,7 @@ fn a_used_voter_without_configured_voters_is_refused_and_keeps_its_stored_voters
     Ok(())
 }
 
-/// The lock is the kernel's: what is in the file, or whose it is, never matters.
+/// The node uses a kernel file lock, so the content of the lock file is irrelevant.
 #[test]
 fn node_starts_whatever_its_lock_file_contains() -> TestResult {
     let mut voter = used(1)?;
@@ -292,11 +293,11 @@ fn node_starts_whatever_its_lock_file_contains() -> TestResult {
     Ok(())
 }
 
-/// What is said about formatting a voter anew works: with a majority alive, the voter that comes
-/// back empty gets everything again.
+/// A reformatted voter fetches the whole log again, provided that a majority has survived.
 #[test]
 fn a_voter_formatted_anew_catches_up_with_a_majority_that_remembers() -> TestResult {
-    let mut voters = voters(3).start()?;
+    // The leader accepts the new directory once the old one has been silent for a fetch timeout.
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     voters.append("kept\n")?;
     let lost = 1 + voters.leader()?.leader_id % 3;
     voters.kill(lost)?;
@@ -306,13 +307,12 @@ fn a_voter_formatted_anew_catches_up_with_a_majority_that_remembers() -> TestRes
     Ok(())
 }
 
-/// Directories that release 0.1 left, after a clean stop and after SIGKILL. Every later release
-/// must open them with everything that is in them.
+/// Every release must open the directories that release 0.1 left after a clean stop or a SIGKILL.
 #[test]
 fn directories_of_release_0_1_open_with_all_their_records() -> TestResult {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/release-0.1");
     for kind in ["clean", "killed"] {
-        let mut voter = voter().configure()?;
+        let mut voter = fixed_voter().configure()?;
         copy_dir(&stored.join(kind), &voter.data_dir(1));
         voter.start_all()?;
         voter.append("new\n")?;
@@ -344,7 +344,7 @@ fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-/// What a later release wrote is refused by name and left as it is.
+/// The error names the file whose format version is unknown.
 #[test]
 fn files_of_a_later_release_are_refused_and_left_alone() -> TestResult {
     let voter = used(1)?;
@@ -386,4 +386,16 @@ fn files_of_a_later_release_are_refused_and_left_alone() -> TestResult {
     fs::write(&segment, &bytes).expect("a segment");
     assert_start_refused(&voter, &["00000000000000000000.log", "magic"]);
     Ok(())
+}
+
+/// Failure detection is off, so only the closed connection tells the leader that the old process
+/// has ended, and that the new one is not a copy of it.
+#[test]
+fn a_follower_that_dies_between_two_fetches_rejoins_at_once() -> TestResult {
+    let mut voters = voters(3).setting("fetch.pipeline.depth=1").start()?;
+    let follower = voters.others(voters.leader()?.leader_id)[0];
+    voters.pause(follower)?;
+    voters.append("this record answers the last Fetch of the follower\n")?;
+    voters.kill(follower)?;
+    Ok(voters.restart(follower)?)
 }

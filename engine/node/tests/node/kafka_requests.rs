@@ -1,7 +1,8 @@
-//! Details of Kafka's requests that clients and tools rely on, with one node.
+//! Tests of the details of Kafka's protocol that clients and tools rely on, against a single node.
 
+use crate::common::keys::set_policy;
 use crate::common::{
-    RawClient, TOPIC, TestResult, batch, call, commit_offset, pause, run, s, sign, voter, wait_for,
+    FIRST_OFFSET, RawClient, TOPIC, TestResult, batch, call, commit_offset, sign, voter, wait_for,
 };
 use quorate_format::{BatchBuilder, NewRecord, batches};
 use quorate_raft::{ErrorCode, Offset};
@@ -18,7 +19,6 @@ use quorate_wire::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopic,
 };
 use std::thread;
-use std::time::Duration;
 
 const TOPIC_ID: Uuid = Uuid(1_u128.to_be_bytes());
 
@@ -41,10 +41,10 @@ fn produce(port: u16, batch: Vec<u8>) -> ProducePartitionResponse {
     call::<ProduceResponse>(port, request).responses[0].partition_responses[0].clone()
 }
 
-/// The number of batches in the response to a Fetch from offset 1 on.
+/// Fetches from the first client record onwards, and returns the number of batches in the response.
 fn fetch(port: u16, min_bytes: i32, max_bytes: i32, max_wait_ms: i32) -> usize {
     let partition = FetchPartition {
-        fetch_offset: Offset(1),
+        fetch_offset: Offset(FIRST_OFFSET),
         partition_max_bytes: max_bytes,
         ..Default::default()
     };
@@ -70,8 +70,9 @@ fn fetch_waits_for_its_least_bytes_and_returns_up_to_its_most() -> TestResult {
     produce(port, large.clone());
     assert_eq!(fetch(port, 250_000, 1 << 20, 100), 1, "after its time");
     let waiting = thread::spawn(move || fetch(port, 250_000, 1 << 20, 30_000));
-    for _ in 0..2 {
-        pause(Duration::from_millis(50));
+    for stored in 1..=2 {
+        // A second Fetch times out, so the node has had its chance to answer the first.
+        assert_eq!(fetch(port, 250_000, 1 << 20, 50), stored);
         assert!(!waiting.is_finished());
         produce(port, large.clone());
     }
@@ -81,7 +82,7 @@ fn fetch_waits_for_its_least_bytes_and_returns_up_to_its_most() -> TestResult {
     node.stop_all()?;
     node.start_all()?;
     // A large read ends early while other work keeps the CPUs busy.
-    wait_for("a full response from the disk", s(60), || {
+    wait_for("a full response from the disk", || {
         let batches = fetch(port, 4_050_000, 4_050_000, 30_000);
         assert!((1..=40).contains(&batches), "{batches}");
         (batches == 40).then_some(())
@@ -127,11 +128,22 @@ fn offsets_are_found_by_time_even_if_the_producer_sets_no_largest_timestamp() ->
     assert_eq!(commit_offset(port, "g", 7), ErrorCode::NONE);
     assert_eq!(
         [0, 200, 301, 501].map(list),
-        [(1, 100), (2, 300), (4, 500), (-1, -1)]
+        [
+            (FIRST_OFFSET, 100),
+            (FIRST_OFFSET + 1, 300),
+            (FIRST_OFFSET + 3, 500),
+            (-1, -1)
+        ]
     );
     assert_eq!(
         [-1, -2, -3, -4, -5].map(list),
-        [(7, -1), (0, -1), (4, 500), (0, -1), (-1, -1)]
+        [
+            (FIRST_OFFSET + 6, -1),
+            (0, -1),
+            (FIRST_OFFSET + 3, 500),
+            (0, -1),
+            (-1, -1)
+        ]
     );
     Ok(())
 }
@@ -142,7 +154,7 @@ fn refused_batches_get_kafkas_errors_and_the_connection_stays() -> TestResult {
     let port = node.port(1);
     let mut client = RawClient::connect(&node.address(1))?;
     assert_eq!(client.produce(&vec![0; 20 << 20])?.error, 10);
-    assert_eq!(client.produce(&batch(b"small"))?.offset, 1);
+    assert_eq!(client.produce(&batch(b"small"))?.offset, FIRST_OFFSET);
     let refused = produce(port, vec![0; 10 << 20]);
     assert!(
         refused
@@ -150,24 +162,14 @@ fn refused_batches_get_kafkas_errors_and_the_connection_stays() -> TestResult {
             .unwrap()
             .contains("quorate.frame.max.bytes")
     );
-    // Magic 1, and the type LogAppendTime.
+    // The node rejects magic 1 and the timestamp type LogAppendTime.
     for (at, value, error) in [(16, 1, 87), (22, 8, 32)] {
         let mut changed = batch(b"v");
         changed[at] = value;
         sign(&mut changed);
         assert_eq!(client.produce(&changed)?.error, error);
     }
-    for command in [
-        "quorum upgrade",
-        "quorum policy --set cleanup.policy=compact",
-    ] {
-        run(
-            node.client(&command.split(' ').collect::<Vec<_>>()),
-            "",
-            s(30),
-        )
-        .expect_success();
-    }
+    set_policy(&node, &["cleanup.policy=compact"]).expect_success();
     let mut builder = BatchBuilder::produced();
     for key in [None, Some(&b"k"[..]), None] {
         builder.push(NewRecord {

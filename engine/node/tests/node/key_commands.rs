@@ -1,6 +1,6 @@
-//! `put`, `get`, `delete`, `list` and `watch` on a new `quorate dev`.
+//! Tests the commands `put`, `get`, `delete`, `list` and `watch` against a new `quorate dev`.
 
-use crate::common::{Dev, QUORATE, TestResult, run, s, scratch_dir};
+use crate::common::{Dev, QUORATE, TestResult, WAIT_LIMIT, run, scratch_dir};
 use std::process::Command;
 
 const SCRIPT: &str = r#"
@@ -71,7 +71,7 @@ fn commands_keep_bytes_and_have_their_own_exit_codes() -> TestResult {
     script
         .args(["-c", SCRIPT, QUORATE])
         .env("QUORATE_BOOTSTRAP_SERVER", &dev.voters[0].address);
-    let finished = run(script, "", s(120));
+    let finished = run(script, "", WAIT_LIMIT);
     assert_eq!(
         finished.stdout,
         PRINTED.replace("\\\n", ""),

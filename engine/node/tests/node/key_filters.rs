@@ -1,7 +1,7 @@
-//! The node filters for lists and watches: their results, and the bytes that they receive.
+//! Tests of server-side filtering for lists and watches: the results, and the bytes transferred.
 
-use crate::common::keys::{client_of, client_with, gzipped, set_policy, with_conditions};
-use crate::common::{Deadline, TestResult, run, s, voter};
+use crate::common::keys::{client_of, client_with, gzipped, set_policy};
+use crate::common::{Deadline, TestResult, WAIT_LIMIT, voter};
 use quorate_client::{BatchBuilder, Bytes, Client, ClientOptions, NewRecord, Offset, Write};
 use quorate_raft::NodeId;
 use quorate_testbed::{Network, Voters, Witness};
@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
-/// Most of the log is only on the disk.
+/// Settings with a small in-memory tail and small segments, so that most reads go to the disk.
 const SMALL: &str = "log.tail.bytes=1048576
 log.unflushed.max.bytes=1048576
 internal.metadata.log.segment.bytes=1048576
 metadata.log.max.record.bytes.between.snapshots=1048576";
 
-/// Counts the bytes of records in responses to Fetches, and 100 more for each response.
+/// A counter of the record bytes in Fetch responses, plus 100 bytes of overhead per response.
 #[derive(Default)]
 struct Received(AtomicUsize);
 
@@ -43,8 +43,11 @@ impl Received {
     }
 }
 
-fn overheard_voter() -> TestResult<(Voters, Arc<Received>)> {
-    let (mut voter, received) = (voter().setting(SMALL).format()?, Arc::<Received>::default());
+fn relayed_voter() -> TestResult<(Voters, Arc<Received>)> {
+    let (mut voter, received) = (
+        voter().setting(SMALL).configure()?,
+        Arc::<Received>::default(),
+    );
     let port = voter.free_port(1);
     Network::overheard_by(received.clone()).relay(port, 1, voter.port(1))?;
     voter.set(
@@ -52,11 +55,11 @@ fn overheard_voter() -> TestResult<(Voters, Arc<Received>)> {
         &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
     )?;
     voter.start_all()?;
-    Ok((with_conditions(voter), received))
+    Ok((voter, received))
 }
 
-/// A witness hears only connections whose client id is that of a node.
-async fn overheard_client(voter: &Voters) -> TestResult<Client> {
+/// Connects a client with a node's client id, because the relay decodes only such connections.
+async fn relayed_client(voter: &Voters) -> TestResult<Client> {
     let options = ClientOptions {
         client_id: "raft-client-9".to_owned(),
         ..ClientOptions::default()
@@ -67,7 +70,8 @@ async fn overheard_client(voter: &Voters) -> TestResult<Client> {
 /// The offset, the key and the value of a record.
 type Written = (Offset, Bytes, Option<Bytes>);
 
-/// Appends 100 batches of 100 kB. Every other one is compressed. Each has one change of `app/`.
+/// Appends 100 batches of 100 kB, half of them compressed. Each batch changes one key below `app/`,
+/// and the function returns those changes.
 async fn write_mixed(client: &Client) -> TestResult<Vec<Written>> {
     let mut changes = Vec::new();
     for round in 0..100_u8 {
@@ -113,8 +117,8 @@ async fn assert_listed(client: &Client, changes: &[Written]) -> TestResult {
 
 #[tokio::test]
 async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() -> TestResult {
-    let (voter, received) = overheard_voter()?;
-    let client = overheard_client(&voter).await?;
+    let (voter, received) = relayed_voter()?;
+    let client = relayed_client(&voter).await?;
     let changes = write_mixed(&client).await?;
     assert_listed(&client, &changes).await?;
     received.assert_below(20_000);
@@ -129,15 +133,15 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
         received.assert_below(20_000);
     }
 
-    run(voter.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let (first, deadline) = (
         voter.log_dir(1).join(format!("{:020}.log", 0)),
-        Deadline::after(s(90)),
+        Deadline::after(WAIT_LIMIT),
     );
     while first.exists() {
         deadline.check("a snapshot replaces the first segment");
         client.put("filler", [0; 100_000]).await?;
+        // Pace the writes, so that the log stays small while the snapshot is written.
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_listed(&client, &changes).await?;
@@ -148,8 +152,8 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
 
 #[tokio::test]
 async fn list_skips_replaced_values_but_no_tombstone() -> TestResult {
-    let (voter, received) = overheard_voter()?;
-    let client = overheard_client(&voter).await?;
+    let (voter, received) = relayed_voter()?;
+    let client = relayed_client(&voter).await?;
     let first = [Write::put("kept", ""), Write::put("gone", "")];
     client.write(&first).await?;
     for round in 0..200 {
@@ -171,9 +175,9 @@ async fn list_skips_replaced_values_but_no_tombstone() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn list_beside_a_writer_has_the_keys_of_one_moment() -> TestResult {
-    let voter = with_conditions(voter().setting(SMALL).start()?);
+    let voter = voter().setting(SMALL).start()?;
     let client = client_of(&voter).await?;
-    // The list takes many slices to pass these, while the pair moves on.
+    // A list needs many requests to scan these records, and the pair changes in the meantime.
     write_mixed(&client).await?;
     let pair = |round: u32| ["pair/a", "pair/b"].map(|key| Write::put(key, round.to_be_bytes()));
     client.write(&pair(0)).await?;
@@ -194,10 +198,10 @@ async fn list_beside_a_writer_has_the_keys_of_one_moment() -> TestResult {
 
 #[tokio::test]
 async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
-    let voter = with_conditions(voter().start()?);
+    let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let mut watch = client.watch("quiet/", None).await?;
-    let (last, deadline) = (client.put("other", "").await?, Deadline::after(s(60)));
+    let (last, deadline) = (client.put("other", "").await?, Deadline::after(WAIT_LIMIT));
     while watch.position() <= last {
         deadline.check("the position advances");
         let next = tokio::time::timeout(Duration::from_millis(200), watch.next());
@@ -208,7 +212,7 @@ async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
 
 #[tokio::test]
 async fn prefix_above_32_kib_finds_the_long_keys_of_other_clients() -> TestResult {
-    let voter = with_conditions(voter().start()?);
+    let voter = voter().start()?;
     let (client, prefix) = (client_of(&voter).await?, [7; 40_000]);
     let mut builder = BatchBuilder::produced();
     for key in [&prefix[1..], &prefix] {

@@ -1,35 +1,35 @@
-//! The log of a node whose reader is slow, gone, or reads JSON: no reader ever stops a node.
+//! Tests of a node's log output: its format, its rate limit, and that a slow or closed pipe never
+//! blocks the node.
 
 #![allow(clippy::disallowed_methods)] // tests have their own time
 
 use crate::common::{
-    RawClient, Running, Samples, TestResult, batch, get, s, scrape, server, server_command, voter,
-    wait_for,
+    RawClient, Samples, TestResult, batch, fixed_voter, get, s, scrape, server, voter, wait_for,
 };
-use quorate_testbed::Voters;
+use quorate_testbed::{Process, Voters};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, ChildStderr, Stdio};
+use std::process::{ChildStderr, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Lines that a node keeps for a slow reader, some more, and what the pipe itself holds.
+/// A number of log lines that overflows both the node's queue and the pipe.
 const LINES: usize = 6_000;
 
-/// A node whose log goes into a pipe.
+/// A node whose log output goes to a pipe instead of the cluster's log file.
 struct Piped {
-    child: Child,
+    child: Process,
     client: String,
     admin: String,
 }
 
 impl Piped {
-    /// Starts one and waits until it leads.
+    /// Starts the node and waits until it is ready. Also returns the read end of the pipe.
     fn start(voter: &Voters, arguments: &[&str]) -> (Self, ChildStderr) {
-        let mut command = server_command(voter.config(1));
+        let mut command = voter.node_command(1);
         command.args(arguments);
-        let spawned = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let spawned = Process::spawn(command.stdin(Stdio::null()).stderr(Stdio::piped()));
         let mut child = spawned.expect("a server");
         let log = child.stderr.take().expect("piped");
         let piped = Self {
@@ -37,7 +37,8 @@ impl Piped {
             client: voter.address(1),
             admin: voter.admin_address(1),
         };
-        wait_for("a node that is ready", s(20), || {
+        wait_for("a node that is ready", || {
+            assert!(!piped.child.has_exited(), "the node has exited");
             get(&piped.admin, "/readyz")
                 .ok()
                 .filter(|said| said.status == 200)
@@ -45,7 +46,7 @@ impl Piped {
         (piped, log)
     }
 
-    /// Appends records one after the other; how long nine in ten of them took at most.
+    /// Appends `count` records sequentially, and returns the 90th percentile of their latency.
     fn commit(&self, count: usize) -> Duration {
         let mut client = RawClient::connect(&self.client).expect("a client listener");
         let commits = (0..count).map(|_| {
@@ -58,12 +59,12 @@ impl Piped {
         commits[commits.len() * 9 / 10]
     }
 
-    /// Has the node log so many lines at level debug, each for a connection that sends nonsense.
+    /// Opens `count` connections that send an invalid request. Each causes a line at debug level.
     fn cause_lines(&self, count: usize) {
         for _ in 0..count {
             let mut stream = TcpStream::connect(&self.client).expect("a connection");
             let _ = stream.write_all(&[0xff; 8]);
-            // Until the node has hung up: it has logged then, or is about to.
+            // Wait until the node closes the connection, which is when it logs the line.
             stream.set_read_timeout(Some(s(5))).expect("a time-out");
             if let Err(error) = stream.read(&mut [0; 8]) {
                 let hangs = error.kind() == std::io::ErrorKind::WouldBlock;
@@ -73,18 +74,10 @@ impl Piped {
     }
 
     fn stop(&mut self) -> std::process::ExitStatus {
-        let pid = i32::try_from(self.child.id()).expect("an id");
-        assert!(Running::new(pid).signal(Signal::TERM));
-        wait_for("a graceful stop", s(20), || {
+        self.child.signal(Signal::TERM).expect("a running node");
+        wait_for("a graceful stop", || {
             self.child.try_wait().expect("a child")
         })
-    }
-}
-
-impl Drop for Piped {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -94,11 +87,11 @@ fn dropped(samples: &Samples) -> f64 {
 
 #[test]
 fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> TestResult {
-    let voter = voter().format()?;
+    let voter = voter().configure()?;
     let (mut piped, log) = Piped::start(&voter, &["--log-level", "debug"]);
     let calm = piped.commit(200);
     piped.cause_lines(LINES);
-    wait_for("lines are dropped", s(20), || {
+    wait_for("lines are dropped", || {
         (dropped(&scrape(&piped.admin)) > 0.0).then_some(())
     });
     let blocked = piped.commit(200);
@@ -107,7 +100,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> Test
         "nine in ten commits took {calm:?} at most, and {blocked:?} with the log blocked"
     );
 
-    // Now somebody reads.
+    // Start draining the pipe.
     let (lines_out, lines_in) = std::sync::mpsc::channel();
     let reader = thread::spawn(move || {
         for line in BufReader::new(log).lines().map_while(Result::ok) {
@@ -131,7 +124,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> Test
 
 #[test]
 fn a_node_ends_although_nobody_reads_its_log() -> TestResult {
-    let voter = voter().format()?;
+    let voter = voter().configure()?;
     let (mut piped, log) = Piped::start(&voter, &["--log-level", "debug"]);
     piped.cause_lines(LINES);
     assert!(piped.stop().success());
@@ -141,7 +134,7 @@ fn a_node_ends_although_nobody_reads_its_log() -> TestResult {
 
 #[test]
 fn a_node_goes_on_when_the_reader_of_its_log_is_gone() -> TestResult {
-    let voter = voter().format()?;
+    let voter = voter().configure()?;
     let (mut piped, log) = Piped::start(&voter, &["--log-level", "debug"]);
     drop(log);
     piped.cause_lines(100);
@@ -152,7 +145,7 @@ fn a_node_goes_on_when_the_reader_of_its_log_is_gone() -> TestResult {
 
 #[test]
 fn in_json_every_line_is_an_object_with_level_and_reason() -> TestResult {
-    let voter = voter().format()?;
+    let voter = fixed_voter().format()?;
     let (mut piped, mut log) = Piped::start(&voter, &["--log-format", "json"]);
     assert!(piped.stop().success());
     let mut text = String::new();
@@ -174,8 +167,8 @@ fn in_json_every_line_is_an_object_with_level_and_reason() -> TestResult {
 
 #[test]
 fn a_slow_commit_is_told_with_its_stage() -> TestResult {
-    // Every commit takes longer than this on any disk worth its name, sooner or later.
-    let voter = voter().setting("commit.slow.ms=1").format()?;
+    // Committing 4 MB takes longer than 1 ms on any real disk.
+    let voter = voter().setting("commit.slow.ms=1").configure()?;
     let (mut piped, log) = Piped::start(&voter, &[]);
     let mut lines = BufReader::new(log).lines().map_while(Result::ok);
     let big = batch(&vec![b'x'; 4_000_000]);
@@ -186,14 +179,16 @@ fn a_slow_commit_is_told_with_its_stage() -> TestResult {
     for word in ["WARN", "total_ms=", "stage=", "stage_ms="] {
         assert!(line.contains(word), "{line}");
     }
-    assert!(scrape(&piped.admin)["quorate_slow_commits_total"] >= 1.0);
+    wait_for("the slow commit is counted", || {
+        (scrape(&piped.admin)["quorate_slow_commits_total"] >= 1.0).then_some(())
+    });
     assert!(piped.stop().success());
     Ok(())
 }
 
 #[test]
 fn an_error_at_the_end_is_the_last_line() -> TestResult {
-    let voter = voter().configure()?;
+    let voter = fixed_voter().configure()?;
     let finished = server(voter.config(1));
     assert_eq!(finished.status.code(), Some(1));
     let last = finished.stderr.lines().last().unwrap_or_default();
@@ -203,12 +198,12 @@ fn an_error_at_the_end_is_the_last_line() -> TestResult {
 
 #[test]
 fn strangers_cannot_fill_the_log() -> TestResult {
-    let voter = voter().format()?;
+    let voter = voter().configure()?;
     let begun = Instant::now();
     let (mut piped, mut log) = Piped::start(&voter, &[]);
     piped.cause_lines(500);
     let broken = "quorate_connections_broken_total{listener=\"client\",loop=\"raft\"}";
-    wait_for("all of them are counted", s(10), || {
+    wait_for("all of them are counted", || {
         (scrape(&piped.admin)[broken] >= 500.0).then_some(())
     });
     assert!(piped.stop().success());

@@ -1,11 +1,11 @@
-//! A killed node whose newest or oldest records are gone does not start: it would forget what it
-//! acknowledged, and teach the others to forget it as well.
+//! Tests that a crashed node refuses to start if its newest or oldest records are missing.
+//! Otherwise it could spread the loss of acknowledged records to the other voters.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    REFUSAL_LIMIT, TestResult, assert_refused, contents, quorate, read_all, s, server, voter,
-    wait_for,
+    FIRST_OFFSET, TestResult, WAIT_LIMIT, assert_refused, contents, quorate, read_all, run_to_exit,
+    voter, wait_for,
 };
 use quorate_format::batches;
 use quorate_testbed::Voters;
@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 
 const NOTE: &str = "quorate-end.tmp";
 
-/// A lone voter with two segments, killed after it acknowledged records in the second.
+/// A single voter that was killed after it had acknowledged records.
 struct Killed {
     voter: Voters,
     log: PathBuf,
-    /// Segment files, ascending.
+    /// The segment files in offset order.
     segments: Vec<PathBuf>,
 }
 
@@ -39,7 +39,7 @@ fn segments(log: &Path) -> Vec<PathBuf> {
 
 impl Killed {
     fn new() -> TestResult<Self> {
-        let mut voter = voter().format()?;
+        let mut voter = voter().configure()?;
         let log = voter.log_dir(1);
         for count in [10, 1000] {
             voter.start_all()?;
@@ -59,17 +59,17 @@ impl Killed {
         self.segments.last().expect("a segment")
     }
 
-    /// Neither the node nor `log verify` takes the log as it is; both name the file.
+    /// Asserts that both the node and `quorate log verify` reject the log and name `file`.
     fn assert_refused(&self, what: &str, file: &Path, words: &[&str]) {
         let before = contents(&self.voter.data_dir(1));
         let file = file.to_string_lossy();
         let mut expected = vec![&*file, "docs/repair.md"];
         expected.extend(words);
-        assert_refused(&server(self.voter.config(1)), &expected);
+        assert_refused(&run_to_exit(&self.voter, 1), &expected);
         let verified = quorate(
             &["log", "verify", &self.log.to_string_lossy()],
             "",
-            REFUSAL_LIMIT,
+            WAIT_LIMIT,
         );
         assert_eq!(verified.status.code(), Some(1), "{what}: {verified:?}");
         assert!(verified.stderr.contains(&*file), "{what}: {verified:?}");
@@ -106,11 +106,12 @@ fn a_killed_node_whose_last_segment_is_an_older_copy_does_not_start() -> TestRes
     let segment = log.join("00000000000000000000.log");
     let copy = fs::read(&segment).expect("a segment");
     voter.append(&records(1000))?;
-    // The node notes its end about once a second.
-    wait_for("the note of the log's end", s(30), || {
+    let log_end = FIRST_OFFSET + 1010;
+    // The node records its log end offset about once per second.
+    wait_for("the note of the log's end", || {
         let note = fs::read_to_string(log.join(NOTE)).ok()?;
-        let end: u64 = note.split(' ').nth(1)?.parse().ok()?;
-        (end >= 1011).then_some(())
+        let end: i64 = note.split(' ').nth(1)?.parse().ok()?;
+        (end >= log_end).then_some(())
     });
     voter.kill(1)?;
     let whole = fs::read(&segment).expect("a segment");
@@ -121,7 +122,11 @@ fn a_killed_node_whose_last_segment_is_an_older_copy_does_not_start() -> TestRes
         log,
         segments,
     };
-    killed.assert_refused("older copy", &segment, &["older copy", "1011"]);
+    killed.assert_refused(
+        "older copy",
+        &segment,
+        &["older copy", &log_end.to_string()],
+    );
     fs::write(&segment, whole).expect("the segment");
     killed.assert_starts_with(1010)
 }

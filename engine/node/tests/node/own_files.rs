@@ -1,7 +1,9 @@
-//! Files and arguments as operators have them: they work, or a message names line and cause.
+//! Tests with the files and arguments that operators really use. Each either works, or produces a
+//! message with the line and the cause.
 
 use crate::common::{
-    QUORATE, TestResult, assert_refused, format, read_all, run, s, scratch_dir, voter,
+    QUORATE, TestResult, WAIT_LIMIT, assert_refused, fixed_voter, format, read_all, run,
+    scratch_dir, voter,
 };
 use std::fs;
 use std::process::Command;
@@ -27,7 +29,7 @@ const KAFKA_KEYS: [&str; 15] = [
 
 #[test]
 fn the_file_of_a_kafka_controller_works_after_one_message() -> TestResult {
-    let mut voter = voter().configure()?;
+    let mut voter = fixed_voter().configure()?;
     let (peer, client) = (voter.peer_address(1), voter.address(1));
     let own = format!(
         "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers={peer}\n\
@@ -58,8 +60,8 @@ fn the_file_of_a_kafka_controller_works_after_one_message() -> TestResult {
 
 #[test]
 fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestResult {
-    let (dir, mut voter) = (scratch_dir(), voter().configure()?);
-    // Release 0.2.0 made such folders.
+    let (dir, mut voter) = (scratch_dir(), fixed_voter().configure()?);
+    // Release 0.2.0 created directories that were literally named `~`.
     fs::create_dir_all(dir.path().join("~/old"))?;
     for (value, place, warning) in [
         ("~/new", "home/new", None),
@@ -76,7 +78,7 @@ fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestRes
         command
             .current_dir(&dir)
             .env("HOME", dir.path().join("home"));
-        let said = run(command, "", s(30)).stderr;
+        let said = run(command, "", WAIT_LIMIT).stderr;
         assert!(
             dir.path().join(place).join("meta.properties").exists(),
             "{value}: {said}"
@@ -90,7 +92,7 @@ fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestRes
 #[test]
 fn a_cluster_id_may_begin_with_a_dash_but_is_no_option() -> TestResult {
     for id in ["-sf8pubbSH2hrykbyaOraA", "--f8pubbSH2hrykbyaOraA"] {
-        let voter = voter().configure()?;
+        let voter = fixed_voter().configure()?;
         for option in ["--ignore-formatted", "-g"] {
             assert_refused(
                 &format(voter.config(1), &["--cluster-id", option]),
@@ -110,7 +112,7 @@ fn append_keeps_the_bytes_of_windows_and_names_the_first_line_with_them() -> Tes
         ("a\nb\r\nc\r\n", "line 2 of the input has a carriage return"),
         ("\u{feff}d\n", "line 1 of the input has a byte-order mark"),
     ] {
-        let said = run(voter.client(&["append"]), input, s(30)).stderr;
+        let said = run(voter.client(&["append"]), input, WAIT_LIMIT).stderr;
         assert!(
             said.contains(warning) && said.matches("of the input").count() == 1,
             "{said}"

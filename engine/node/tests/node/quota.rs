@@ -1,32 +1,27 @@
-//! A log that may not grow for ever: `log.max.bytes` gives an alarm, then refuses clients in words,
-//! and never stands between replicas.
+//! Tests of `log.max.bytes`, which first raises an alarm and then rejects appends, but never blocks
+//! replication.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    RawClient, TestResult, batch, get, read_all, run, s, scrape, voter, voters, wait_for,
-    wait_for_log,
+    RawClient, TestResult, WAIT_LIMIT, batch, get, read_all, run, scrape, voter, voters, wait_for,
 };
 
-/// Kafka's code for what the operator's bounds do not allow: clients tell their users.
+/// Kafka's error code for a request that exceeds an operator's limit.
 const POLICY_VIOLATION: i16 = 44;
 
 const MAX_BYTES: usize = 100_000;
 
-/// Waits until /readyz says `words` of the size, which makes nobody useless.
+/// Waits until the node is ready and the `log-size` line of `/readyz` contains `words`.
 fn expect_ready(admin: &str, words: &str) {
-    wait_for(
-        &format!("a node that is ready and says {words:?}"),
-        s(20),
-        || {
-            let answered = get(admin, "/readyz?verbose").ok()?;
-            let line = answered
-                .body
-                .lines()
-                .find(|line| line.contains("log-size"))?;
-            (answered.status == 200 && line.contains(words)).then_some(())
-        },
-    );
+    wait_for(&format!("a node that is ready and says {words:?}"), || {
+        let answered = get(admin, "/readyz?verbose").ok()?;
+        let line = answered
+            .body
+            .lines()
+            .find(|line| line.contains("log-size"))?;
+        (answered.status == 200 && line.contains(words)).then_some(())
+    });
 }
 
 #[test]
@@ -36,7 +31,7 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
         .start()?;
     let (address, admin) = (node.address(1), node.admin_address(1));
     let mut client = RawClient::connect(&address)?;
-    client.wait_for_responses(s(20))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     let mut produce = || client.produce(&batch(&[b'x'; 900])).expect("an answer");
 
     expect_ready(&admin, "[+]log-size: ");
@@ -46,26 +41,26 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
         assert!(taken < MAX_BYTES / 900, "it takes more than it may");
         if taken == MAX_BYTES / 970 * 95 / 100 {
             expect_ready(&admin, "ALARM");
-            wait_for_log(&node, 1, &["has nearly reached log.max.bytes"]);
+            node.wait_for_log(1, &["has nearly reached log.max.bytes"]);
         }
     }
     assert!(taken > MAX_BYTES / 1100, "{taken} records of 900 bytes");
     assert_eq!(produce().error, POLICY_VIOLATION);
     expect_ready(&admin, "READ-ONLY");
-    wait_for_log(&node, 1, &["has reached log.max.bytes"]);
+    node.wait_for_log(1, &["has reached log.max.bytes"]);
     let samples = scrape(&admin);
     assert_eq!(samples["quorate_log_read_only"], 1.0);
     assert!(samples["quorate_log_quota_percent"] >= 100.0);
     assert_eq!(read_all(&address).len(), taken);
-    let appended = run(node.client(&["append"]), "one more\n", s(30));
+    let appended = run(node.client(&["append"]), "one more\n", WAIT_LIMIT);
     assert_eq!(appended.status.code(), Some(1), "{appended:?}");
     assert!(appended.stderr.contains("POLICY_VIOLATION"), "{appended:?}");
 
-    // It leads again after a restart, with a record of its own beyond the bound.
+    // The limit does not apply to control records, so the node can lead again after a restart.
     node.stop(1)?;
     node.start_all()?;
     let mut client = RawClient::connect(&address)?;
-    client.wait_for_responses(s(20))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     let refused = client.produce(&batch(b"x"))?;
     assert_eq!(refused.error, POLICY_VIOLATION);
     assert_eq!(read_all(&address).len(), taken);
@@ -77,26 +72,23 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
     Ok(node.stop(1)?)
 }
 
-/// Voters may be given different bounds. Whoever leads goes by its own, and the others follow.
+/// Voters may have different limits, and only the leader's limit applies.
 #[test]
 fn follower_replicates_beyond_its_own_size_limit() -> TestResult {
-    let mut voters = voters(3)
+    let voters = voters(3)
         .setting("log.max.bytes=0")
         .setting_of(1, "log.max.bytes=-1")
         .start()?;
-    // The first of those with the longest log is the preferred successor.
-    let mut leader = voters.leader()?;
-    for _ in 0..5 {
-        if leader.leader_id == 1 {
-            break;
-        }
-        let refused = run(voters.client(&["append"]), "refused\n", s(30));
-        assert!(refused.stderr.contains("POLICY_VIOLATION"), "{refused:?}");
-        voters.stop(leader.leader_id)?;
-        voters.start(leader.leader_id)?;
-        leader = voters.leader_after(leader.leader_epoch)?;
-    }
-    assert_eq!(leader.leader_id, 1, "{leader:?}");
+    let transfer_to = |id| {
+        voters.wait_for(&format!("node {id} leads"), || {
+            run(voters.transfer(id), "", WAIT_LIMIT);
+            voters.try_leader().filter(|leader| leader.leader_id == id)
+        })
+    };
+    transfer_to(2)?;
+    let refused = run(voters.client(&["append"]), "refused\n", WAIT_LIMIT);
+    assert!(refused.stderr.contains("POLICY_VIOLATION"), "{refused:?}");
+    transfer_to(1)?;
     voters.append(&format!("{}\n", "x".repeat(10_000)))?;
     for id in [2, 3] {
         voters.wait_until_caught_up(id)?;

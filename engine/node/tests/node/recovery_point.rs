@@ -1,6 +1,6 @@
-//! A start after a kill reads the log only from its recovery point on.
+//! Tests that recovery after a crash scans the log only from its recovery point onwards.
 
-use crate::common::{RawClient, TestResult, batch, numbered_batch, s, voter, wait_for};
+use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, numbered_batch, voter, wait_for};
 use std::fs;
 
 const PRODUCERS: i64 = 5_000;
@@ -13,7 +13,7 @@ fn node_with_many_producers_starts_from_a_recovery_point_and_knows_them() -> Tes
         .setting("log.tail.bytes=1048576")
         .start()?;
     let mut client = RawClient::connect(&node.address(1))?;
-    client.wait_for_responses(s(20))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     let first_batch = |id| numbered_batch(b"first", id, 0, 0);
     let mut offsets = Vec::new();
     for ids in Vec::from_iter(0..PRODUCERS).chunks(100) {
@@ -27,7 +27,7 @@ fn node_with_many_producers_starts_from_a_recovery_point_and_knows_them() -> Tes
         assert_eq!(client.produce(&batch(&vec![0; 100_000]))?.error, 0);
     }
     let proof = node.log_dir(1).join("quorate-proof.tmp");
-    wait_for("a recovery point with all producers", s(20), || {
+    wait_for("a recovery point with all producers", || {
         let bytes = fs::metadata(&proof).ok()?.len();
         (bytes > 30 * PRODUCERS.unsigned_abs()).then_some(())
     });
@@ -35,7 +35,7 @@ fn node_with_many_producers_starts_from_a_recovery_point_and_knows_them() -> Tes
     node.restart(1)?;
     node.leader()?;
 
-    let opened = wait_for("the report of the second start", s(20), || {
+    let opened = wait_for("the report of the second start", || {
         let log = node.log(1);
         let mut starts = log.lines().filter(|line| line.contains("log opened"));
         starts.nth(1).map(str::to_owned)

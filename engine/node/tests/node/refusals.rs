@@ -1,12 +1,12 @@
-//! A node that must not run says why in one line, with exit code 1, and touches nothing.
+//! Tests of the startup errors of `quorate format`, `server` and `dev`. Each error is one line with
+//! exit code 1, and leaves the data unchanged.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    Dev, QUORATE, TestResult, assert_refused, contents, format, quorate, run, s, scratch_dir,
-    server, server_command, voter, voters,
+    Dev, QUORATE, TestResult, WAIT_LIMIT, assert_refused, cluster, contents, fixed_voter,
+    fixed_voters, format, quorate, run, scratch_dir, server,
 };
-use quorate_testbed::PortBlock;
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
@@ -15,19 +15,18 @@ use std::process::Command;
 
 #[test]
 fn a_second_node_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult {
-    let mut first = voter().start()?;
+    let mut first = fixed_voter().start()?;
     let data_dir = first.data_dir(1);
-    let second = voter().data_dir(1, &data_dir).configure()?;
+    let second = fixed_voter().data_dir(1, &data_dir).configure()?;
     assert_refused(&server(second.config(1)), &[&data_dir.to_string_lossy()]);
 
     let link = data_dir.with_extension("link");
     symlink(&data_dir, &link)?;
-    let second = voter().data_dir(1, &link).configure()?;
+    let second = fixed_voter().data_dir(1, &link).configure()?;
     assert_refused(&server(second.config(1)), &[&link.to_string_lossy()]);
     assert!(first.is_running(1)?);
 
-    // Lock and ports are the kernel's: a killed holder leaves none behind, and a new one need not
-    // wait for the kernel to have tidied up.
+    // The kernel releases the lock and the ports of a killed node, so a restart works immediately.
     first.kill(1)?;
     first.start_all()?;
     Ok(())
@@ -35,7 +34,7 @@ fn a_second_node_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult
 
 #[test]
 fn a_busy_port_is_refused() -> TestResult {
-    let voter = voter().format()?;
+    let voter = fixed_voter().format()?;
     let before = contents(&voter.data_dir(1));
     for address in [voter.address(1), voter.peer_address(1)] {
         let _taken = TcpListener::bind(&address)?;
@@ -49,15 +48,20 @@ fn a_busy_port_is_refused() -> TestResult {
 
 #[test]
 fn a_busy_port_is_told_by_dev() -> TestResult {
-    let (ports, dir) = (PortBlock::acquire()?, scratch_dir());
-    let port = ports.base() + 2;
+    let cluster = cluster()?;
+    let port = cluster.base_port() + 2;
     let _taken = TcpListener::bind(("127.0.0.1", port))?;
     let mut command = Command::new(QUORATE);
-    command.args(["dev", "--json", "--base-port", &ports.base().to_string()]);
-    command.arg("--dir").arg(dir.path());
+    command.args([
+        "dev",
+        "--json",
+        "--base-port",
+        &cluster.base_port().to_string(),
+    ]);
+    command.arg("--dir").arg(cluster.directory());
     let address = format!("127.0.0.1:{port}");
     let words = ["voter 3", &address, "in use", "--base-port"];
-    assert_refused(&run(command, "", s(30)), &words);
+    assert_refused(&run(command, "", WAIT_LIMIT), &words);
     Ok(())
 }
 
@@ -68,7 +72,7 @@ fn second_dev_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult {
     let data = dir.path().join("data");
     let mut command = Command::new(QUORATE);
     command.args(["dev", "--json", "--dir"]).arg(&data);
-    let refused = run(command, "", s(30));
+    let refused = run(command, "", WAIT_LIMIT);
     assert_refused(&refused, &[&data.to_string_lossy(), "in use", "voter 1"]);
     let describe = [
         "quorum",
@@ -76,13 +80,13 @@ fn second_dev_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult {
         "--bootstrap-server",
         &first.voters[0].address,
     ];
-    quorate(&describe, "", s(20)).expect_success();
+    quorate(&describe, "", WAIT_LIMIT).expect_success();
     Ok(())
 }
 
 #[test]
 fn formatting_for_another_cluster_is_refused() -> TestResult {
-    let voter = voter().cluster_id("the-first").format()?;
+    let voter = fixed_voter().cluster_id("the-first").format()?;
     let before = contents(&voter.data_dir(1));
     let refused = format(voter.config(1), &["--cluster-id", "the-second"]);
     assert_refused(&refused, &["the-first", "the-second", "meta.properties"]);
@@ -92,7 +96,7 @@ fn formatting_for_another_cluster_is_refused() -> TestResult {
 
 #[test]
 fn a_voter_of_another_cluster_is_refused_by_its_peers_and_says_so() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).start()?;
     let before = voters.leader()?;
     let stranger = 1 + before.leader_id % 3;
     voters.kill(stranger)?;
@@ -102,7 +106,9 @@ fn a_voter_of_another_cluster_is_refused_by_its_peers_and_says_so() -> TestResul
     assert_ne!(other, text);
     fs::write(&meta, other)?;
 
-    let refused = run(server_command(voters.config(stranger)), "", s(20));
+    // The node contacts the other follower only after its fetch timeout.
+    voters.set(stranger, "controller.quorum.fetch.timeout.ms=2000")?;
+    let refused = server(voters.config(stranger));
     assert_refused(&refused, &["another-"]);
     assert_eq!(voters.leader()?.leader_epoch, before.leader_epoch);
     Ok(())
@@ -110,7 +116,7 @@ fn a_voter_of_another_cluster_is_refused_by_its_peers_and_says_so() -> TestResul
 
 #[test]
 fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_one() -> TestResult {
-    let voter = voter().format()?;
+    let voter = fixed_voter().format()?;
     let text = fs::read_to_string(voter.config(1))?;
     let misspelt = text.replace("controller.quorum.voters", "controler.quorum.voters");
     let line = misspelt
@@ -123,11 +129,11 @@ fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_one() -> TestResu
     Ok(())
 }
 
-/// Locked is the log, not only the data directory that leads to it.
+/// The node locks the log directory as well as the data directory.
 #[test]
 fn a_second_node_whose_data_directory_leads_to_the_same_log_is_refused() -> TestResult {
-    let mut first = voter().start()?;
-    let second = voter().configure()?;
+    let mut first = fixed_voter().start()?;
+    let second = fixed_voter().configure()?;
     fs::create_dir(second.data_dir(1))?;
     let meta = |dir: PathBuf| dir.join("meta.properties");
     fs::copy(meta(first.data_dir(1)), meta(second.data_dir(1)))?;

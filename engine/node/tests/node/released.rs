@@ -1,5 +1,5 @@
-//! What was written for a released version still compiles and runs: imports, a program and a shell
-//! script. Do not change them to match new code; keep the old paths, flags and names valid.
+//! Tests that imports, an application and a shell script written for earlier releases still work.
+//! Do not adapt them to new code. Keep the old paths, flags and names valid instead.
 
 #[rustfmt::skip]
 mod a60afe8;
@@ -11,8 +11,7 @@ mod ed5a09c;
 #[allow(deprecated)]
 mod program;
 
-use crate::common::{QUORATE, TestResult, run, s, scratch_dir};
-use quorate_testbed::{MachineLock, PortBlock};
+use crate::common::{QUORATE, TestResult, cluster, run, s};
 use std::path::Path;
 use std::process::Command;
 
@@ -23,21 +22,17 @@ const SCRIPT: &str = concat!(
 
 #[test]
 fn program_for_version_0_2_0_runs_unchanged() -> TestResult {
-    let (_machine, dir) = (MachineLock::acquire()?, scratch_dir());
-    program::use_everything(Path::new(QUORATE), dir.path())?;
+    let cluster = cluster()?;
+    program::use_everything(Path::new(QUORATE), cluster.directory())?;
     Ok(())
 }
 
 #[test]
 fn shell_script_for_version_0_2_0_runs_unchanged() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
+    let cluster = cluster()?;
     let mut script = Command::new("bash");
-    script.args([SCRIPT, QUORATE]).arg(dir.path());
-    script.arg(ports.base().to_string());
+    script.args([SCRIPT, QUORATE]).arg(cluster.directory());
+    script.arg(cluster.base_port().to_string());
     let output = run(script, "", s(180)).expect_success();
     assert!(output.ends_with("all commands worked\n"), "{output}");
     Ok(())

@@ -1,52 +1,47 @@
-//! `quorate start`: one command for the first start and for all later ones.
+//! Tests of `quorate start`, which both bootstraps a new quorum and restarts an existing node.
+
+#![allow(clippy::disallowed_methods)] // two waits let timers of the nodes expire
 
 use crate::common::{
-    Deadline, Started, TestResult, assert_refused, contents, pause, run, s, voters, wait_for,
+    FIRST_OFFSET, FailureDetection, Started, TestResult, WAIT_LIMIT, assert_refused, contents,
+    fixed_voters, run, s,
 };
-use quorate_storage::{FileDisk, read_history};
-use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
-/// Longer than an empty node listens, and than the election that would follow.
-const FOUNDING_TIME: Duration = s(5);
+/// A duration that covers an empty node's wait for an existing quorum and the election after it.
+const BOOTSTRAP_TIME: Duration = s(5);
 
-/// A node stores this id some time after the first commit. Only then can it tell empty nodes that
-/// their quorum exists.
-fn stored_history(log_dir: &Path) -> Option<u64> {
-    let stored = read_history(&FileDisk, log_dir).ok()?;
-    Some(stored.history.id).filter(|id| *id != 0)
-}
+/// Twice the interval at which a node compares its voter list with the log.
+const LIST_CHECK_TIME: Duration = s(1);
 
-/// Three voters that have all stored the key `color`, and that their founding is over.
-fn founded() -> TestResult<Started> {
+/// Starts three voters, and waits until all have finished bootstrap and stored the key `color`.
+fn bootstrapped() -> TestResult<Started> {
     let mut nodes = Started::new(3)?;
-    [2, 3, 1].into_iter().for_each(|id| nodes.start(id));
+    [2, 3, 1]
+        .into_iter()
+        .for_each(|id| nodes.start_new(id, &[]));
     nodes.put("color", "blue");
     nodes.wait_for_voters();
-    for id in 1..=3 {
-        let log_dir = nodes.dir(id).join("__cluster_metadata-0");
-        nodes.wait("a stored history", s(60), || stored_history(&log_dir));
-    }
+    (1..=3).for_each(|id| nodes.wait_for_bootstrap(id));
     Ok(nodes)
 }
 
-/// Fails if one of these nodes leads within [`FOUNDING_TIME`], or has led since its start.
+/// Asserts that none of these nodes wins an election, from its start until [`BOOTSTRAP_TIME`] has
+/// passed.
 fn assert_no_leader(nodes: &Started, ids: &[u16]) {
-    let deadline = Deadline::after(FOUNDING_TIME);
-    while deadline.is_ahead() {
-        pause(Duration::from_millis(50));
+    for id in ids {
+        nodes.wait_for_log(*id, "log opened");
     }
-    nodes.wait("no node ends", s(1), || Some(()));
+    // Elapsed time is the input here, because only a timeout could make these nodes campaign.
+    thread::sleep(BOOTSTRAP_TIME);
+    nodes.assert_running();
     for id in ids {
         let log = nodes.log(*id);
-        assert!(
-            log.contains("log opened") && !log.contains(HAS_WON),
-            "{log}"
-        );
+        assert!(!log.contains(HAS_WON), "{log}");
     }
 }
 
@@ -59,27 +54,42 @@ fn a_quorum_begins_only_with_all_voters_and_survives_restarts() -> TestResult {
     nodes.start(1);
     nodes.wait_for_log(1, &format!("waiting for {}: ", nodes.list(&[2])));
     assert_no_leader(&nodes, &[1, 3]);
-    // Nothing is fixed yet, so a waiting node may lose its disk.
+    // The quorum does not exist yet, so a waiting node can safely lose its disk.
     nodes.empty(3);
     nodes.start(2);
-    assert_eq!(
-        nodes.until_done(&["put", "color", "blue", "--if-absent"]),
-        "4\n"
+    let offset = nodes.until_done(&["put", "color", "blue", "--if-absent"]);
+    let offset: i64 = offset.trim_end().parse()?;
+    // A busy machine can cause further elections, and each of them adds at most one record.
+    nodes.wait_for(
+        &format!("the elections that explain offset {offset}"),
+        || {
+            let wins: usize = (1..=3)
+                .map(|id| nodes.log(id).matches(HAS_WON).count())
+                .sum();
+            (FIRST_OFFSET..FIRST_OFFSET + wins as i64)
+                .contains(&offset)
+                .then_some(())
+        },
     );
-    assert!((1..=3).any(|id| nodes.log(id).contains(HAS_WON)));
+    (1..=3).for_each(|id| nodes.wait_for_bootstrap(id));
     nodes.wait_for_voters();
 
     (1..=3).for_each(|id| nodes.kill(id));
     nodes.start(2);
     nodes.start(3);
     assert_eq!(nodes.get("color"), "blue");
+    // The check runs on a timer and is silent when it passes, so elapsed time is the input. The
+    // commit needs node 2, which proves that its event loop ran after the timer expired.
+    thread::sleep(LIST_CHECK_TIME);
+    nodes.put("color", "green");
+    nodes.stop(2);
     assert!(!nodes.log(2).contains("Correct the list"));
     Ok(())
 }
 
 #[test]
 fn one_emptied_voter_observes_until_it_is_reassigned() -> TestResult {
-    let mut nodes = founded()?;
+    let mut nodes = bootstrapped()?;
     nodes.kill(3);
     nodes.empty(1);
     assert_no_leader(&nodes, &[1]);
@@ -96,8 +106,8 @@ fn one_emptied_voter_observes_until_it_is_reassigned() -> TestResult {
 
 #[test]
 fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestResult {
-    let mut nodes = founded()?;
-    nodes.signal(3, Signal::STOP);
+    let mut nodes = bootstrapped()?;
+    nodes.pause(3);
     nodes.kill(2);
     nodes.empty(1);
     nodes.empty(2);
@@ -125,7 +135,7 @@ fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> Te
 
 #[test]
 fn later_nodes_join_with_either_flag_and_an_old_list_gets_a_warning() -> TestResult {
-    let mut nodes = founded()?;
+    let mut nodes = bootstrapped()?;
     let (first, peer) = (nodes.voters.clone(), nodes.peer(4));
     nodes.start_with(4, &["--join", &first, "--listen-peers", &peer]);
     let all = nodes.list(&[1, 2, 3, 4, 5]);
@@ -146,7 +156,7 @@ fn later_nodes_join_with_either_flag_and_an_old_list_gets_a_warning() -> TestRes
 
 #[test]
 fn voters_whose_addresses_all_change_find_each_other_by_the_new_list() -> TestResult {
-    let mut nodes = founded()?;
+    let mut nodes = bootstrapped()?;
     (1..=3).for_each(|id| nodes.kill(id));
     let moved = (1..=3).map(|id| format!("{id}@{}", nodes.peer(10 + id)));
     nodes.voters = Vec::from_iter(moved).join(",");
@@ -167,7 +177,7 @@ fn lists_that_differ_begin_no_quorum_until_they_are_corrected() -> TestResult {
         nodes.start(1);
         nodes.start(2);
         nodes.wait_for_log(1, "log opened");
-        // From the second round on, it has also met node 3 with the mistake before.
+        // After the first round, node 2 also sees node 3 with the previous wrong list.
         nodes.wait_for_log(2, "waiting for");
         nodes.start_with(3, &["--voters", &wrong]);
         nodes.wait_for_log(2, words);
@@ -210,7 +220,7 @@ fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
     }
     assert!(!nodes.dir(1).exists());
 
-    nodes.start(1);
+    nodes.start_new(1, &[]);
     nodes.put("color", "blue");
     assert_refused(&nodes.refused(1, &[]), &["is in use by another process"]);
     nodes.kill(1);
@@ -231,12 +241,13 @@ fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
 
 #[test]
 fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
-    let mut nodes = founded()?;
+    let mut nodes = bootstrapped()?;
     nodes.kill(3);
     let (other, alone) = (nodes.dir(8).display().to_string(), nodes.list(&[3]));
     let stray = alone.replace(&nodes.peer(3), &nodes.peer(8));
-    nodes.start_with(3, &["--dir", &other, "--voters", &stray]);
+    nodes.start_new(3, &["--dir", &other, "--voters", &stray]);
     nodes.wait_for_log(3, "this node belongs to cluster");
+    nodes.wait_for_bootstrap(8);
     nodes.kill(3);
     let before = contents(nodes.dir(8).as_path());
     let refused = nodes.refused(3, &["--dir", &other]);
@@ -248,10 +259,11 @@ fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
 
 #[test]
 fn a_voter_goes_by_its_log_when_its_list_leads_to_another_quorum() -> TestResult {
-    let mut nodes = founded()?;
+    let mut nodes = bootstrapped()?;
     let stray = nodes.list(&[8]);
-    nodes.start_with(8, &["--voters", &stray]);
+    nodes.start_new(8, &["--voters", &stray]);
     nodes.wait_for_log(8, "this node belongs to cluster");
+    nodes.wait_for_bootstrap(8);
     nodes.kill(3);
     let (other, own) = (nodes.peer(8), nodes.peer(3));
     nodes.start_with(3, &["--join", &other, "--listen-peers", &own]);
@@ -293,17 +305,14 @@ fn set_comes_before_a_variable_and_that_before_the_file() -> TestResult {
     Ok(())
 }
 
-/// The upgrade of a quorum that `format` and `server` have run.
+/// Switches a quorum from `quorate format` and `quorate server` to `quorate start`.
 #[test]
 fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult {
-    let mut old = voters(3).start()?;
+    let mut old = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     old.append("hello\n")?;
     (1..=3).try_for_each(|id| old.wait_until_caught_up(id))?;
-    wait_for("a stored history", s(60), || {
-        stored_history(&old.log_dir(3))
-    });
     old.stop_all()?;
-    let mut nodes = Started::beside_others()?;
+    let mut nodes = Started::new(0)?;
     let start = |nodes: &mut Started, id: u16| {
         let mut command = Command::new(crate::common::QUORATE);
         command
@@ -334,7 +343,7 @@ fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult
     Ok(())
 }
 
-/// An image of a machine that was made while its node waited for the others.
+/// Restores a machine image that was taken while its node was waiting for bootstrap.
 #[test]
 fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
     let mut nodes = Started::new(3)?;
@@ -344,10 +353,11 @@ fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
     let image = nodes.dir(2).with_extension("image");
     let mut copy = Command::new("cp");
     copy.arg("-a").args([&nodes.dir(2), &image]);
-    run(copy, "", s(30)).expect_success();
+    run(copy, "", WAIT_LIMIT).expect_success();
     (1..=3).for_each(|id| nodes.start(id));
     nodes.put("color", "blue");
     nodes.wait_for_voters();
+    (1..=3).for_each(|id| nodes.wait_for_bootstrap(id));
     nodes.kill(3);
     nodes.put("color", "green");
     [1, 2].into_iter().for_each(|id| nodes.kill(id));
@@ -363,7 +373,8 @@ fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
 #[test]
 fn a_node_with_another_name_does_not_join_and_a_member_gets_a_warning() -> TestResult {
     let mut nodes = Started::new(1)?;
-    nodes.start_with(1, &["--set", "quorum.name=production"]);
+    nodes.start_new(1, &["--set", "quorum.name=production"]);
+    nodes.wait_for_bootstrap(1);
     nodes.put("color", "blue");
     let (first, own) = (nodes.peer(1), nodes.peer(2));
     let join = ["--join", &first, "--listen-peers", &own];

@@ -1,7 +1,7 @@
-//! The commands of README.md and docs/ do what their pages say: they run here as they are written.
+//! Runs the commands in README.md and docs/, and checks that they behave as documented.
 //!
-//! A page's ports, addresses, paths and placeholders are replaced by those of the test. Each
-//! section with a shell block is in [`RUN`] or, with a reason, in [`NOT_RUN`].
+//! The tests substitute their own ports, addresses and paths. Every section with a shell block must
+//! be listed in [`RUN`], or in [`NOT_RUN`] with a reason.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
@@ -11,20 +11,21 @@ mod set_up;
 
 use super::pages::{Block, Page, pages};
 use crate::common::{
-    QUORATE, Running, TOPIC, TestResult, get, quorate, read_all, run, s, scratch_dir, wait_for,
+    QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, get, quorate, read_all, run, wait_for,
 };
-use quorate_testbed::{MachineLock, PortBlock, needs_any_file_system};
+use quorate_testbed::{Cluster, Process, needs_any_file_system};
 use rustix::process::{Signal, getgid, getuid};
 use serde_json::Value;
 use set_up::set_up_fixed;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
 use std::thread;
 
-/// Sections whose shell blocks run here.
+/// The pages and sections whose shell blocks these tests run.
 const RUN: &[(&str, &str)] = &[
     // tests/host/readme.rs also runs them in their order, on the default ports.
     ("README.md", "Quorate"),
@@ -133,7 +134,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
 #[test]
 fn every_shell_block_is_run_or_has_a_reason_why_not() {
     let mut found = BTreeSet::new();
-    // Measurements take minutes.
+    // The benchmarks in the performance reports take minutes.
     let is_report = |page: &Page| page.name.starts_with("perf-reports/");
     for page in pages().into_iter().filter(|page| !is_report(page)) {
         for block in page.blocks() {
@@ -153,7 +154,7 @@ fn every_shell_block_is_run_or_has_a_reason_why_not() {
     assert_eq!(found, listed.collect::<BTreeSet<_>>());
 }
 
-/// The shell blocks of a section, and those of configuration files.
+/// Returns the shell blocks and the configuration blocks of a section.
 fn blocks(page: &str, section: &str) -> Vec<Block> {
     assert!(RUN.contains(&(page, section)), "name {section} in RUN");
     let mut blocks = Page::read(page).blocks();
@@ -163,18 +164,23 @@ fn blocks(page: &str, section: &str) -> Vec<Block> {
     blocks
 }
 
-/// A machine for whoever types the commands: a directory, `quorate` on the path, and servers that
-/// go on while the next commands run.
+/// A simulated host for documented commands. It has a working directory, `quorate` on its `PATH`,
+/// and servers that run in the background.
 struct Machine {
     dir: PathBuf,
-    /// What the pages say, and what stands for it here. In this order.
+    /// Pairs of documented text and its local replacement, which are applied in order.
     here: Vec<(String, String)>,
     variables: Vec<(&'static str, String)>,
-    servers: Vec<Child>,
+    servers: Vec<Process>,
+    /// The name of the directory and of the log file.
+    name: String,
+    /// The owner of the directory and the ports. It is the last field, so it outlives the servers.
+    cluster: Arc<Cluster>,
 }
 
 impl Machine {
-    fn new(dir: PathBuf, here: &[(&str, String)]) -> Self {
+    fn new(cluster: &Arc<Cluster>, name: &str, here: &[(&str, String)]) -> Self {
+        let dir = cluster.directory().join(name);
         fs::create_dir_all(dir.join("bin")).expect("a directory");
         symlink(QUORATE, dir.join("bin/quorate")).expect("a link");
         let here = here
@@ -185,10 +191,12 @@ impl Machine {
             here: here.collect(),
             variables: Vec::new(),
             servers: Vec::new(),
+            name: name.to_owned(),
+            cluster: Arc::clone(cluster),
         }
     }
 
-    /// The text of a page with this machine's ports, addresses and paths.
+    /// Replaces the documented ports, addresses and paths in `text` with those of this machine.
     fn localize(&self, text: &str) -> String {
         let replace = |text: String, (page, here): &(String, String)| text.replace(page, here);
         self.here.iter().fold(text.to_owned(), replace)
@@ -205,7 +213,7 @@ impl Machine {
         command
     }
 
-    /// Runs a block to its end. Servers are left running. What it printed.
+    /// Runs a shell block and returns its output. Servers keep running in the background.
     fn run(&mut self, code: &str) -> String {
         let mut printed = String::new();
         let code = self.localize(code).replace("\\\n", " ");
@@ -217,77 +225,56 @@ impl Machine {
             while let Some(line) = lines.next_if(|line| !starts_server(line)) {
                 script.push(line);
             }
-            let finished = run(self.shell(&script.join("\n")), "", s(60));
+            let finished = run(self.shell(&script.join("\n")), "", WAIT_LIMIT);
             assert!(finished.status.success(), "{script:#?}: {finished:?}");
             printed += &finished.stdout;
             if let Some(line) = lines.next() {
-                let log = fs::File::options()
-                    .create(true)
-                    .append(true)
-                    .open(self.log());
-                let mut server = self.shell(&format!("exec {line}"));
-                server.stdin(Stdio::null()).stdout(Stdio::null());
-                server.stderr(log.expect("a log"));
-                self.servers.push(server.spawn().expect("a server"));
+                let mut command = self.shell(&format!("exec {line}"));
+                let server = self.cluster.spawn_tool(&self.name, &mut command);
+                self.servers.push(server.expect("a server"));
             }
         }
         printed
     }
 
-    fn log(&self) -> PathBuf {
-        self.dir.join("log.txt")
-    }
-
-    /// Runs a command until it succeeds: a busy machine may take long to elect a leader.
+    /// Retries a command until it succeeds, for example while a leader is elected. Returns its
+    /// output.
     fn run_until_done(&mut self, code: &str) -> String {
-        // A server that has ended is a zombie, until this machine waits for it.
-        let runs = |server: &Child| format!("grep -qv ') Z ' /proc/{}/stat; ", server.id());
-        let checks: String = self.servers.iter().map(runs).collect();
-        let code = code.trim_end();
-        self.run(&format!("until {code}; do {checks}sleep 0.1; done"))
+        let code = self.localize(code);
+        wait_for(&code, || {
+            assert!(
+                !self.servers.iter().any(Process::has_exited),
+                "a server has exited"
+            );
+            let finished = run(self.shell(&code), "", WAIT_LIMIT);
+            eprint!("{}", finished.stderr);
+            finished.status.success().then_some(finished.stdout)
+        })
     }
 
     /// Stops the servers as Ctrl-C does.
     fn stop(&mut self) {
         for server in &self.servers {
-            assert!(Running::new(server.id() as i32).signal(Signal::INT));
+            assert!(!server.has_exited(), "a server has exited");
+            server.signal(Signal::INT).expect("a running server");
         }
         for mut server in self.servers.drain(..) {
-            let status = wait_for("a server stops", s(30), || {
-                server.try_wait().expect("a child")
-            });
+            let status = wait_for("a server stops", || server.try_wait().expect("a child"));
             assert!(status.success(), "{status}");
         }
     }
-}
 
-impl Machine {
-    /// Ends its server and removes its data, at one moment.
+    /// Kills the machine's servers and deletes their identity and their log.
     fn lose_disk(&mut self) {
-        for mut server in self.servers.drain(..) {
-            let ended = server.kill().and_then(|()| server.wait());
-            ended.expect("a server");
-        }
-        // The best way to flush this disk stays: it takes two seconds to find.
+        self.servers.clear();
+        // Keep the stored flush method, because measuring it again takes two seconds.
         let data = self.dir.join("var");
         fs::remove_file(data.join("meta.properties")).expect("an identity to lose");
         fs::remove_dir_all(data.join(format!("{TOPIC}-0"))).expect("a log to lose");
     }
 }
 
-impl Drop for Machine {
-    fn drop(&mut self) {
-        for server in &mut self.servers {
-            let _ = server.kill();
-            let _ = server.wait();
-        }
-        if thread::panicking() {
-            eprintln!("{}", fs::read_to_string(self.log()).unwrap_or_default());
-        }
-    }
-}
-
-/// The process whose command line has `words`.
+/// Finds a process whose command line contains `words`.
 fn process_with(words: &str) -> Running {
     let entries = fs::read_dir("/proc").expect("processes");
     let ids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
@@ -300,15 +287,11 @@ fn process_with(words: &str) -> Running {
 
 #[test]
 fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let base = ports.base();
+    let cluster = Arc::new(cluster()?);
+    let base = cluster.base_port();
     let servers = (0..3).map(|voter| format!("127.0.0.1:{}", base + voter));
     let servers = Vec::from_iter(servers).join(",");
-    let mut machine = Machine::new(dir.path().join("one"), &[]);
+    let mut machine = Machine::new(&cluster, "one", &[]);
     machine.variables = vec![("QUORATE_BOOTSTRAP_SERVER", servers)];
     let [_keys, use_it, kill, start_again, real] = &blocks("README.md", "Quick start")[..] else {
         panic!("a quorum is used, a voter is killed and started again, and a real node starts");
@@ -324,7 +307,7 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
         printed.contains("hello") && printed.contains("leader"),
         "{printed}"
     );
-    // The README has the port of `quorate dev`.
+    // The README names admin port 9242, for the default base port 9092.
     let page = get(&format!("127.0.0.1:{}", base + 9242 - 9092), "/").expect("a page");
     assert_eq!(page.status, 200);
 
@@ -339,9 +322,7 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
         &format!("kill -9 {}", voter.pid()),
     ));
     assert!(printed.ends_with("red"), "{printed}");
-    wait_for("the voter is gone", s(30), || {
-        (!voter.is_running()).then_some(())
-    });
+    wait_for("the voter is gone", || (!voter.is_running()).then_some(()));
     machine.run(&start_again.code);
     machine.run_until_done(&format!(
         "quorate get color --bootstrap-server 127.0.0.1:{base}"
@@ -350,17 +331,19 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
     Ok(())
 }
 
-/// Machines with the names and addresses of the page, all of them this one.
-fn machines(dir: &Path, base: u16, count: usize) -> Vec<Machine> {
+/// Creates machines that map the documented host names to distinct loopback addresses.
+fn machines(cluster: &Arc<Cluster>, count: usize) -> Vec<Machine> {
+    let base = cluster.base_port();
     let address = |id: usize| format!("127.0.0.{id}");
     let machine = |id: usize| {
         let own = address(id);
-        let dir = dir.join(format!("machine-{id}"));
+        let name = format!("machine-{id}");
+        let dir = cluster.directory().join(&name);
         fs::create_dir_all(dir.join("etc")).expect("a directory");
         fs::create_dir_all(dir.join("var")).expect("a directory");
         let user = format!("{}:{}", getuid().as_raw(), getgid().as_raw());
         let here = [
-            // Of node 1's file.
+            // Adapt the examples for nodes 1 and 4 to this node.
             ("node.id=1", format!("node.id={id}")),
             ("://one.example", format!("://{own}")),
             ("://10.0.0.1", format!("://{own}")),
@@ -369,13 +352,13 @@ fn machines(dir: &Path, base: u16, count: usize) -> Vec<Machine> {
             ("node.id=4", format!("node.id={id}")),
             ("://10.0.0.4", format!("://{own}")),
             ("four.example", own.clone()),
-            // Its own on each machine.
+            // These paths and addresses are local to each machine.
             ("127.0.0.1:9644", format!("{own}:{}", base + 150)),
             ("/etc/quorate", dir.join("etc").display().to_string()),
             ("/var/lib/quorate", dir.join("var").display().to_string()),
             ("BACKUP", dir.join("../backup").display().to_string()),
             ("quorate:quorate", user),
-            // The same everywhere.
+            // These replacements are the same on all machines.
             ("one.example", address(1)),
             ("two.example", address(2)),
             ("three.example", address(3)),
@@ -383,7 +366,7 @@ fn machines(dir: &Path, base: u16, count: usize) -> Vec<Machine> {
             (":9093", format!(":{}", base + 100)),
             (":9094", format!(":{}", base + 120)),
         ];
-        Machine::new(dir, &here)
+        Machine::new(cluster, &name, &here)
     };
     (1..=count).map(machine).collect()
 }
@@ -409,12 +392,8 @@ fn configure(machine: &Machine, config: &Block) {
 
 #[test]
 fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut machines = machines(dir.path(), ports.base(), 3);
+    let cluster = Arc::new(cluster()?);
+    let mut machines = machines(&cluster, 3);
     let describe = set_up_fixed(&mut machines);
 
     let [ready] = &blocks("docs/maintenance.md", "Restart and upgrade")[..] else {
@@ -429,10 +408,10 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
     let bootstrap = machines[0].localize("one.example:9092,two.example:9092,three.example:9092");
     let append = ["append", "--bootstrap-server", &bootstrap];
     let lines: String = (0..200).map(|n| format!("record {n}\n")).collect();
-    quorate(&append, &lines, s(30)).expect_success();
+    quorate(&append, &lines, WAIT_LIMIT).expect_success();
     let before = read_all(&bootstrap);
     let describe_json = describe.trim_end().to_owned() + " --json";
-    wait_for("all voters have the records", s(30), || {
+    wait_for("all voters have the records", || {
         let described: Value = serde_json::from_str(&machines[0].run(&describe_json)).ok()?;
         let end = described["high_watermark"].as_i64()?;
         let mut voters = described["voters"].as_array()?.iter();
@@ -450,7 +429,7 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
     run_on_all(&mut machines, SERVE);
     machines[0].run_until_done(&describe);
     assert_eq!(read_all(&bootstrap), before);
-    quorate(&append, "one more\n", s(30)).expect_success();
+    quorate(&append, "one more\n", WAIT_LIMIT).expect_success();
 
     let [format_again] = &blocks("docs/repair.md", "Formatting: when it is safe")[..] else {
         panic!("a voter that is formatted again");
@@ -461,10 +440,10 @@ fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
     Ok(())
 }
 
-/// As the page has it.
+/// The documented command that starts a formatted node.
 const SERVE: &str = "quorate server --config /etc/quorate/server.properties\n";
 
-/// What `quorate quorum describe --json` says on the first machine that runs.
+/// Runs `quorate quorum describe --json` against `address`. Returns `None` if it fails.
 fn described(machine: &mut Machine, address: &str) -> Option<Value> {
     let command = format!("quorate quorum describe --bootstrap-server {address} --json || true");
     serde_json::from_str(&machine.run(&command)).ok()
@@ -475,22 +454,18 @@ fn ids_of(described: &Value, group: &str) -> Vec<i64> {
     replicas.filter_map(|one| one["id"].as_i64()).collect()
 }
 
-/// Conformance 258. The voters are fixed at first. Then the machines are replaced, one after the
-/// other, until those of the beginning are gone, and at last only one is left.
+/// Conformance 258. Upgrades fixed voters, replaces all the original machines, and finally recovers
+/// the quorum from a single survivor.
 #[test]
 fn the_operations_page_changes_the_voters() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut machines = machines(dir.path(), ports.base(), 6);
-    let address = |id: usize| format!("127.0.0.{id}:{}", ports.base());
+    let cluster = Arc::new(cluster()?);
+    let mut machines = machines(&cluster, 6);
+    let address = |id: usize| format!("127.0.0.{id}:{}", cluster.base_port());
     set_up_fixed(&mut machines[..3]);
     let bootstrap = (1..=6).map(address).collect::<Vec<_>>().join(",");
     let append = ["append", "--bootstrap-server", &bootstrap];
     let lines: String = (0..100).map(|n| format!("record {n}\n")).collect();
-    quorate(&append, &lines, s(30)).expect_success();
+    quorate(&append, &lines, WAIT_LIMIT).expect_success();
 
     let [upgrade, servers] = &blocks("docs/voters.md", "Change the voters")[..] else {
         panic!("an upgrade, and the line that replaces the list of voters");
@@ -516,7 +491,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
         configure(machine, config);
     }
     let wait_for_observers = |machine: &mut Machine, from: usize, wanted: &[i64]| {
-        wait_for("the new nodes fetch", s(60), || {
+        wait_for("the new nodes fetch", || {
             let described = described(machine, &address(from))?;
             let observers = ids_of(&described, "observers");
             wanted.iter().all(|id| observers.contains(id)).then_some(())
@@ -542,7 +517,7 @@ fn the_operations_page_changes_the_voters() -> TestResult {
         "{printed}"
     );
 
-    // Only the disk is lost: the same ids again.
+    // Node 5 loses only its disk, so the reassignment lists the same ids again.
     machines[4].lose_disk();
     machines[4].run(&join.code);
     wait_for_observers(&mut machines[0], 1, &[5]);
@@ -562,14 +537,14 @@ fn the_operations_page_changes_the_voters() -> TestResult {
     );
     machines[0].stop();
     machines[1].stop();
-    quorate(&append, "one more\n", s(30)).expect_success();
+    quorate(&append, "one more\n", WAIT_LIMIT).expect_success();
     let before = read_all(&address(4));
     assert_eq!(before.len(), 101);
 
     let [recover] = &blocks("docs/repair.md", "If the majority is lost for good")[..] else {
         panic!("a recovery");
     };
-    wait_for("4 has all records", s(30), || {
+    wait_for("4 has all records", || {
         let described = described(&mut machines[3], &address(4))?;
         let voters = described["voters"].as_array()?;
         voters.iter().all(|voter| voter["lag"] == 0).then_some(())
@@ -583,12 +558,12 @@ fn the_operations_page_changes_the_voters() -> TestResult {
         "{printed}"
     );
     machines[3].run(SERVE);
-    // The first three are gone.
+    // The original bootstrap servers no longer exist.
     let path = machines[4].dir.join("etc/server.properties");
     let servers = machines[4].localize(&servers.code);
     let this = format!(
         "controller.quorum.bootstrap.servers=127.0.0.4:{}\n",
-        ports.base() + 100
+        cluster.base_port() + 100
     );
     fs::write(&path, fs::read_to_string(&path)?.replace(&servers, &this))?;
     machines[4].run(&join.code);

@@ -1,19 +1,21 @@
-//! One voter or all three lose their power under load.
+//! Cuts the power of one voter, or of all three, under load.
 //!
-//! Voters repair each other, which could hide a loss. So each disk is also checked by itself,
-//! before its node starts again.
+//! Replication could hide a loss by repairing it, so each disk is also checked on its own before
+//! its node restarts.
 
-use crate::common::{TestResult, pause, read_all, run, s, wait_for};
+use crate::common::keys::set_policy;
+use crate::common::{TestResult, pause, read_all, wait_for};
 use crate::harness::Trial;
-use crate::moment::Moment;
-use crate::setup::{Setup, Site};
-use crate::writers::{Writers, lost};
+use crate::power::moment::Moment;
+use crate::power::setup::{Quorum, Setup};
+use crate::power::writers::{Writers, lost};
 use fastrand::Rng;
 use quorate_storage::verify_dir;
 use rustix::process::Signal;
 use std::time::Duration;
 
-/// Each flush method with each I/O engine, each file system and each kind of loops.
+/// A subset of the setups that pairs each flush method with each I/O engine, each file system and
+/// each layout of event loops.
 const SAMPLE: [&str; 6] = [
     "ext4_uring_fused_parallel",
     "xfs_uring_split_dsync",
@@ -24,8 +26,7 @@ const SAMPLE: [&str; 6] = [
 ];
 
 const SETTINGS: &str = "internal.metadata.log.segment.bytes=262144
-metadata.log.max.record.bytes.between.snapshots=524288
-controller.quorum.election.timeout.ms=300";
+metadata.log.max.record.bytes.between.snapshots=524288";
 
 const ALL_VOTERS: [i32; 3] = [1, 2, 3];
 
@@ -52,21 +53,21 @@ pub fn all() -> Vec<Trial> {
     all
 }
 
-/// A broken guarantee. Each has the offset or the count that shows it.
+/// A violation of durability, with the offset or the count that proves it.
 #[derive(Debug, PartialEq, Eq)]
 enum Loss {
     /// A disk lacks records that its voter has reported as flushed.
     OnDisk { id: i32, records: i64 },
-    /// An acknowledged record is on no majority of the disks.
+    /// An acknowledged record is missing from a majority of the disks.
     NoMajority { offset: i64 },
-    /// A consumer misses acknowledged batches.
+    /// Acknowledged batches are missing from the log that a consumer reads.
     InLog { batches: usize },
 }
 
 /// A quorum under load, and the results of its cuts.
 struct Run {
     writers: Writers,
-    site: Site,
+    quorum: Quorum,
     rng: Rng,
     lost_sectors: u64,
     losses: Vec<Loss>,
@@ -74,45 +75,42 @@ struct Run {
 
 impl Run {
     fn start(setup: Setup) -> TestResult<Self> {
-        let site = setup.start(3, SETTINGS)?;
-        for words in [
-            "quorum upgrade",
-            "quorum policy --set cleanup.policy=compact",
-        ] {
-            wait_for(words, s(60), || {
-                let command = site.voters.client(&Vec::from_iter(words.split(' ')));
-                run(command, "", s(60)).status.success().then_some(())
-            });
-        }
+        let quorum = setup.start(3, SETTINGS)?;
+        wait_for("compaction is enabled", || {
+            let set = set_policy(&quorum.voters, &["cleanup.policy=compact"]);
+            set.status.success().then_some(())
+        });
         Ok(Self {
-            writers: Writers::start(&site.voters),
-            site,
+            writers: Writers::start(&quorum.voters),
+            quorum,
             rng: Rng::with_seed(setup.to_string().bytes().map(u64::from).sum()),
             lost_sectors: 0,
             losses: Vec::new(),
         })
     }
 
-    /// Cuts the power of `victims` when one of them is at `moment`, and starts them again.
+    /// Cuts the power of `victims` when one of them reaches `moment`, checks their disks, and
+    /// restarts them.
     fn cut(&mut self, victims: &[i32], moment: Moment, lost_percent: u8) -> TestResult {
         self.writers.wait_for_acks(40);
         for id in victims {
-            self.site.voters.wait_until_caught_up(*id)?;
+            self.quorum.voters.wait_until_caught_up(*id)?;
         }
-        let before = self.site.voters.leader()?;
+        let before = self.quorum.voters.leader()?;
         let watched = victims[self.rng.usize(..victims.len())];
-        let transfer = moment.wait(&self.site.voters, watched)?;
+        let transfer = moment.wait(&self.quorum.voters, watched)?;
         if moment != Moment::Append {
-            // The work takes a few flushes, and the cut may fall between any two.
+            // The operation takes a few flushes. A random delay lets the cut fall between any two
+            // of them.
             pause(Duration::from_micros(self.rng.u64(..8_000)));
         }
         for id in victims {
-            assert!(self.site.voters.is_running(*id)?, "voter {id} has ended");
-            self.site.voters.signal(*id, Signal::KILL)?;
+            assert!(self.quorum.voters.is_running(*id)?, "voter {id} has ended");
+            self.quorum.voters.signal(*id, Signal::KILL)?;
         }
         for id in victims {
             let is_lost = || self.rng.u8(..100) < lost_percent;
-            self.lost_sectors += self.site.disk(*id).cut_power(is_lost);
+            self.lost_sectors += self.quorum.disk(*id).cut_power(is_lost);
         }
         drop(transfer);
 
@@ -133,16 +131,17 @@ impl Run {
             self.losses.push(Loss::NoMajority { offset });
         }
         for id in victims {
-            self.site.voters.start(*id)?;
+            self.quorum.voters.start(*id)?;
         }
         Ok(())
     }
 
-    /// The end of the log that a cut has left. Damage other than a torn end fails the test.
+    /// Powers a voter's disk back on and returns its log end offset. Any damage other than a torn
+    /// tail fails the test.
     fn stored_end(&mut self, id: i32) -> TestResult<i64> {
-        self.site.voters.wait_for_end(id)?;
-        self.site.disk(id).power_on()?;
-        let report = verify_dir(&self.site.voters.log_dir(id), &mut |_, _| ())?;
+        self.quorum.voters.wait_for_end(id)?;
+        self.quorum.disk(id).power_on()?;
+        let report = verify_dir(&self.quorum.voters.log_dir(id), &mut |_, _| ())?;
         Ok(report.log_end.0)
     }
 
@@ -151,7 +150,7 @@ impl Run {
         let acks = self.writers.acks();
         drop(self.writers);
         for id in ALL_VOTERS {
-            self.site.voters.wait_until_caught_up(id)?;
+            self.quorum.voters.wait_until_caught_up(id)?;
         }
         println!(
             "{} acknowledged batches, {} lost sectors",
@@ -159,7 +158,7 @@ impl Run {
             self.lost_sectors
         );
         assert!(self.lost_sectors > 0, "no cut met an unflushed write");
-        let batches = lost(acks, &read_all(&self.site.voters.bootstrap())).len();
+        let batches = lost(acks, &read_all(&self.quorum.voters.bootstrap())).len();
         if batches > 0 {
             self.losses.push(Loss::InLog { batches });
         }
@@ -170,10 +169,10 @@ impl Run {
 fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
     let mut run = Run::start(setup)?;
     for moment in Moment::ALL {
-        let leader = run.site.voters.leader()?.leader_id;
+        let leader = run.quorum.voters.leader()?.leader_id;
         let one = match run.rng.bool() {
             true => leader,
-            false => run.site.voters.others(leader)[0],
+            false => run.quorum.voters.others(leader)[0],
         };
         for victims in [&[one][..], &ALL_VOTERS] {
             let lost_percent = [10, 50, 100][run.rng.usize(..3)];
@@ -181,7 +180,7 @@ fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
             assert_eq!(run.losses, [], "{victims:?} at {moment:?}");
         }
     }
-    // By chance, all cuts may have met disks with empty caches.
+    // By chance, the write caches may have been empty at every cut so far.
     for _ in 0..10 {
         if run.lost_sectors == 0 {
             run.cut(&ALL_VOTERS, Moment::Append, 100)?;
@@ -193,10 +192,10 @@ fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
 
 fn disks_that_ignore_flushes_fail_each_check(setup: Setup) -> TestResult {
     let mut run = Run::start(setup)?;
-    // A cut leaves each voter with all that it needs for a start.
+    // After a first cut, every file that a voter needs for a restart is durable.
     run.cut(&ALL_VOTERS, Moment::Append, 100)?;
     for id in ALL_VOTERS {
-        run.site.disk(id).ignore_flushes();
+        run.quorum.disk(id).ignore_flushes();
     }
     run.cut(&ALL_VOTERS, Moment::Append, 100)?;
     let losses = run.finish()?;

@@ -1,8 +1,9 @@
-//! Each commit waits for a flush that reaches the disk, and many commits share one.
+//! Checks that each commit waits for a flush that reaches the disk, and that concurrent commits
+//! share flushes.
 
-use crate::common::{PROBE_VALUE, RawClient, TestResult, batch, read_all, s};
+use crate::common::{PROBE_VALUE, RawClient, TestResult, WAIT_LIMIT, batch, read_all};
 use crate::harness::Trial;
-use crate::setup::Setup;
+use crate::power::setup::Setup;
 use quorate_testbed::{FileSystem, Voters};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 const LONE_COMMITS: u64 = 100;
 const SHARED_COMMITS: u64 = 4_000;
 const IN_FLIGHT: u64 = 128;
-/// With so many in flight, at least.
+/// The minimum average number of commits per flush while [`IN_FLIGHT`] requests are outstanding.
 const COMMITS_PER_FLUSH: u64 = 8;
 
 pub fn all() -> Vec<Trial> {
@@ -34,7 +35,7 @@ fn open_files(pid: u32) -> Vec<OpenFile> {
     let numbers = entries.map(|entry| entry.expect("an entry").file_name());
     let file = |number: std::ffi::OsString| {
         let number = number.to_string_lossy();
-        // It may be closed by now.
+        // The descriptor may have been closed in the meantime.
         let path = fs::read_link(format!("/proc/{pid}/fd/{number}")).ok()?;
         let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{number}")).ok()?;
         let flags = info.lines().find_map(|line| line.strip_prefix("flags:"))?;
@@ -44,8 +45,7 @@ fn open_files(pid: u32) -> Vec<OpenFile> {
     numbers.filter_map(file).collect()
 }
 
-/// # Panics
-/// Unless the node writes its segment with O_DIRECT only, and with this I/O engine.
+/// Asserts that the node uses the I/O engine `engine`, and writes segments only with `O_DIRECT`.
 fn assert_writes_directly(voters: &Voters, id: i32, engine: &str) -> TestResult {
     let files = open_files(voters.process(id).expect("it runs"));
     let ring = Path::new("anon_inode:[io_uring]");
@@ -76,12 +76,12 @@ fn assert_writes_directly(voters: &Voters, id: i32, engine: &str) -> TestResult 
 }
 
 fn each_commit_is_flushed_and_many_share_a_flush(setup: Setup) -> TestResult {
-    let mut site = setup.start(1, "internal.metadata.log.segment.bytes=2097152")?;
-    assert_writes_directly(&site.voters, 1, setup.engine)?;
-    let mut client = RawClient::connect(&site.voters.address(1))?;
-    client.wait_for_responses(s(60))?;
+    let mut quorum = setup.start(1, "internal.metadata.log.segment.bytes=2097152")?;
+    assert_writes_directly(&quorum.voters, 1, setup.engine)?;
+    let mut client = RawClient::connect(&quorum.voters.address(1))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     let record = batch(PROBE_VALUE);
-    let disk = site.disk(1);
+    let disk = quorum.disk(1);
     for commit in 0..LONE_COMMITS {
         let before = disk.counts().flushes;
         assert_eq!(client.produce(&record)?.error, 0);
@@ -103,7 +103,7 @@ fn each_commit_is_flushed_and_many_share_a_flush(setup: Setup) -> TestResult {
     let flushes = disk.counts().flushes - before;
     let expected = SHARED_COMMITS / IN_FLIGHT..=SHARED_COMMITS / COMMITS_PER_FLUSH;
     assert!(expected.contains(&flushes), "{flushes} flushes");
-    let stored = read_all(&site.voters.bootstrap()).len() as u64;
+    let stored = read_all(&quorum.voters.bootstrap()).len() as u64;
     assert_eq!(stored, LONE_COMMITS + SHARED_COMMITS);
     Ok(())
 }

@@ -1,11 +1,11 @@
-//! The moments for a power cut. Each shows in a new name in the folder of a voter's log.
+//! The operations during which the power is cut. A segment roll, a snapshot and an election are
+//! each detected by a new file name in the voter's log directory.
 
-use crate::common::{Deadline, TestResult, pause, s};
-use quorate_testbed::Voters;
+use crate::common::{Deadline, TestResult, WAIT_LIMIT, pause};
+use quorate_testbed::{Process, Voters};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use rustix::io::Errno;
 use std::mem::MaybeUninit;
-use std::process::{Child, Stdio};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,21 +16,12 @@ pub enum Moment {
     Election,
 }
 
-/// A `quorate quorum transfer` that causes an election.
-pub struct Transfer(Child);
-
-impl Drop for Transfer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 impl Moment {
     pub const ALL: [Self; 4] = [Self::Append, Self::Roll, Self::Snapshot, Self::Election];
 
-    /// Returns as soon as voter `id` has begun this work. Keep the result until after the cut.
-    pub fn wait(self, voters: &Voters, id: i32) -> TestResult<Option<Transfer>> {
+    /// Waits until voter `id` begins this operation. For an election, it returns the leadership
+    /// transfer process, which the caller must keep until after the cut.
+    pub fn wait(self, voters: &Voters, id: i32) -> TestResult<Option<Process>> {
         let suffix = match self {
             Self::Append => return Ok(None),
             Self::Roll => ".log",
@@ -42,8 +33,9 @@ impl Moment {
         inotify::add_watch(&watch, voters.log_dir(id), new_names)?;
         let mut buffer = [MaybeUninit::uninit(); 4096];
         let mut events = inotify::Reader::new(&watch, &mut buffer);
-        let mut transfer: Option<Transfer> = None;
-        let deadline = Deadline::after(s(90));
+        let mut transfer: Option<Process> = None;
+        let deadline = Deadline::after(WAIT_LIMIT);
+        // `wait_for` polls too rarely here, because the operation lasts only a few milliseconds.
         loop {
             deadline.check(&format!("{self:?} on voter {id}"));
             match events.next() {
@@ -56,12 +48,11 @@ impl Moment {
                     }
                 }
             }
-            // A leader gives a transfer up if its successor lags.
-            let has_ended = |one: &mut Transfer| !matches!(one.0.try_wait(), Ok(None));
-            if self == Self::Election && transfer.as_mut().is_none_or(has_ended) {
+            // Repeat the transfer if needed, because a leader aborts it when the successor lags.
+            if self == Self::Election && transfer.as_ref().is_none_or(Process::has_exited) {
                 let successor = voters.others(voters.leader()?.leader_id)[0];
                 let mut command = voters.transfer(successor);
-                transfer = Some(Transfer(command.stderr(Stdio::null()).spawn()?));
+                transfer = Some(voters.spawn_tool("transfer", &mut command)?);
             }
         }
     }

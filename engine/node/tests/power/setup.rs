@@ -1,6 +1,6 @@
-//! The ways in which a node makes its writes durable, and voters that use one of them.
+//! The combinations of file system, I/O engine, event loops and flush method that the tests cover.
 
-use crate::common::{TestResult, voters};
+use crate::common::{TestResult, fault_voters};
 use crate::harness::{IO_URING, Need, Trial, trial};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, Voters};
@@ -16,14 +16,14 @@ pub struct Setup {
     pub method: &'static str,
 }
 
-/// Voters, each on a disk of its own.
-pub struct Site {
-    /// Dropped before their disks.
+/// A quorum in which each voter has its own modelled disk.
+pub struct Quorum {
+    /// The nodes, which are declared first so that they are dropped before their disks.
     pub voters: Voters,
     disks: Vec<ModelDisk>,
 }
 
-impl Site {
+impl Quorum {
     pub fn disk(&mut self, id: i32) -> &mut ModelDisk {
         &mut self.disks[id as usize - 1]
     }
@@ -49,7 +49,7 @@ impl Setup {
         all
     }
 
-    /// `test` with this set-up. The set-up is the end of its name.
+    /// Creates a trial that runs `test` with this setup, and appends the setup to the trial's name.
     pub fn trial(self, module: &str, name: &str, test: fn(Self) -> TestResult) -> Trial {
         let need: Need = match self.engine {
             "uring" => || IO_URING().and(ModelDisk::check_machine()),
@@ -60,19 +60,19 @@ impl Setup {
         })
     }
 
-    pub fn start(self, count: u16, settings: &str) -> TestResult<Site> {
+    pub fn start(self, count: u16, settings: &str) -> TestResult<Quorum> {
         let model = DiskModel {
             bytes: 320 << 20,
             file_system: self.file_system,
             has_write_cache: true,
-            // Most cuts then fall between a write and the end of its flush.
+            // With slow flushes, most cuts fall between a write and the end of its flush.
             speed: DiskSpeed {
                 request: Duration::from_micros(100),
                 flush: Duration::from_millis(2),
                 ..DiskSpeed::UNLIMITED
             },
         };
-        let mut builder = voters(count)
+        let mut builder = fault_voters(count)
             .setting(format!("io.engine={}", self.engine))
             .setting(format!("quorate.cores={}", self.cores))
             .setting(format!("log.flush.method={}", self.method))
@@ -84,7 +84,7 @@ impl Setup {
             disks.push(disk);
         }
         let voters = builder.start()?;
-        Ok(Site { voters, disks })
+        Ok(Quorum { voters, disks })
     }
 }
 

@@ -1,7 +1,8 @@
-//! The bytes and requests that reach a slow disk, for the bytes and commits of clients.
+//! Measures I/O amplification: the bytes and requests that reach a slow disk, relative to the bytes
+//! and commits of clients.
 
 use crate::common::keys::set_policy;
-use crate::common::{RawClient, TestResult, batch, run, s, voters, wait_for, watermarks};
+use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, voter, wait_for, watermarks};
 use crate::harness::{Trial, trial};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, Voters};
@@ -27,9 +28,9 @@ pub fn all() -> Vec<Trial> {
     all
 }
 
-/// One voter. Its disk is so slow that even a busy machine keeps it at its limit.
+/// A single voter on a disk that is slow enough for even a busy machine to saturate it.
 struct Node {
-    /// Dropped before the disk.
+    /// The node, which is declared first so that it is dropped before its disk.
     voters: Voters,
     disk: ModelDisk,
 }
@@ -47,11 +48,10 @@ impl Node {
             },
         };
         let disk = ModelDisk::new(Path::new(env!("CARGO_TARGET_TMPDIR")), model)?;
-        let voters = voters(1)
+        let voters = voter()
             .setting("metadata.log.segment.bytes=8388608")
             .data_dir(1, &disk.path().join("data"))
             .start()?;
-        run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
         set_policy(&voters, policy).expect_success();
         Ok(Self { voters, disk })
     }
@@ -65,6 +65,7 @@ impl Node {
         });
         let large = builder.build();
         let mut client = RawClient::connect(&self.voters.address(1))?;
+        client.wait_for_responses(WAIT_LIMIT)?;
         for number in 0..count + IN_FLIGHT {
             if number >= IN_FLIGHT {
                 assert_eq!(client.receive_produce()?.error, 0);
@@ -77,12 +78,14 @@ impl Node {
         Ok(())
     }
 
-    /// Without zeros, a commit also writes the journal.
+    /// Waits until a commit needs only two disk writes. This shows that the segment is zero-filled,
+    /// because a commit otherwise also writes to the file system's journal.
     fn wait_for_two_requests_a_commit(&self) -> TestResult {
         let mut client = RawClient::connect(&self.voters.address(1))?;
-        // Far fewer than a segment holds.
+        client.wait_for_responses(WAIT_LIMIT)?;
+        // These rounds append much less than a segment holds.
         let mut rounds = 0..200;
-        wait_for("commits with two requests", s(120), || {
+        wait_for("commits with two requests", || {
             assert!(rounds.next().is_some(), "the segment has no zeros");
             let before = self.disk.counts().writes;
             for _ in 0..20 {
@@ -94,11 +97,16 @@ impl Node {
     }
 }
 
-/// With retention. Afterwards a quiet log has its zeros again, also after a kill.
+/// Checks the I/O amplification with retention enabled. Once the load ends, the node must zero-fill
+/// its segment again, also after a kill.
 fn each_byte_crosses_once(file_system: FileSystem) -> TestResult {
     const WARM_UP: u64 = 80;
     const COUNTED: u64 = 240;
-    let policy = ["cleanup.policy=delete", "retention.bytes=8388608"];
+    let policy = [
+        "conditions=off",
+        "cleanup.policy=delete",
+        "retention.bytes=8388608",
+    ];
     let mut node = Node::start(file_system, &policy)?;
     let mut counts = Vec::new();
     node.load(WARM_UP + COUNTED + 1, |number| {
@@ -113,7 +121,7 @@ fn each_byte_crosses_once(file_system: FileSystem) -> TestResult {
         (95..=125).contains(&(written + read)),
         "{written} % and {read} %"
     );
-    wait_for("retention", s(60), || {
+    wait_for("retention", || {
         let (start, end) = watermarks(&node.voters);
         (end - start < 40).then_some(())
     });
@@ -134,7 +142,7 @@ fn compaction_reads_once() -> TestResult {
     let before = node.disk.counts().read_bytes;
     node.load(COUNT, drop)?;
     let name = format!("{:020}-", node.voters.leader()?.high_watermark.0);
-    wait_for("a snapshot of all records", s(120), || {
+    wait_for("a snapshot of all records", || {
         let files = std::fs::read_dir(node.voters.log_dir(1)).ok()?.flatten();
         let mut names = files.filter_map(|file| file.file_name().into_string().ok());
         names.find(|found| found.ends_with(".checkpoint") && *found > name)

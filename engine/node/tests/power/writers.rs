@@ -1,9 +1,9 @@
-//! Clients that append without a pause, and remember each acknowledgement.
+//! Clients that append continuously and record each acknowledgement.
 //!
-//! A batch has two records with keys of their own, which compaction keeps. A filler between them
-//! spreads the batch over several blocks, and soon causes rolls and snapshots.
+//! Each batch has two records with unique keys, which survive compaction. A filler record between
+//! them spreads the batch over several blocks, and soon causes segment rolls and snapshots.
 
-use crate::common::{Background, RawClient, Record, pause, s, wait_for};
+use crate::common::{Background, RawClient, Record, pause, wait_for};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ impl Writers {
     pub fn wait_for_acks(&self, more: usize) {
         let count = || self.acks.lock().expect("no panic").len();
         let target = count() + more;
-        wait_for("more acknowledgements", s(90), || {
+        wait_for("more acknowledgements", || {
             (count() >= target).then_some(())
         });
     }
@@ -53,6 +53,7 @@ fn write(writer: usize, addresses: &[String], acks: &Mutex<Acks>, stop: &AtomicB
     let goes_on = || !stop.load(Ordering::Acquire);
     let mut numbers = 0..;
     for address in addresses.iter().cycle().take_while(|_| goes_on()) {
+        // Back off before each new connection, so that the writers do not spin in an election.
         pause(Duration::from_millis(10));
         let Ok(mut client) = RawClient::connect(address) else {
             continue;
@@ -85,10 +86,10 @@ fn batch(name: &str, filler_bytes: usize) -> bytes::Bytes {
     builder.build().into()
 }
 
-/// The acknowledged batches that `log` does not have at their offsets.
+/// Returns the acknowledged batches that are missing from their offsets in `log`.
 ///
 /// # Panics
-/// If `log` has only a part of any batch.
+/// Panics if `log` contains only part of a batch.
 pub fn lost(mut acks: Acks, log: &[Record]) -> Acks {
     let is_named = |record: &&Record| record.key.as_deref() != Some(FILLER_KEY.as_bytes());
     let named = Vec::from_iter(log.iter().filter(is_named));

@@ -1,18 +1,18 @@
 //! Voters whose addresses are unknown, outdated or wrong.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{TestError, TestResult, call, get, quorate, run, s, voters, wait_for};
+use super::{make_leader, run_until_success};
+use crate::common::{
+    FailureDetection, TestError, TestResult, WAIT_LIMIT, call, fixed_voter, fixed_voters, get,
+    quorate, run, s, voter, voters, wait_for, wait_within,
+};
 use quorate_raft::Epoch;
 use quorate_testbed::Voters;
 use quorate_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use std::fs::{self, File};
 use std::io::Read;
 
-const SHORT_TIMEOUTS: &str =
-    "controller.quorum.fetch.timeout.ms=1000\ncontroller.quorum.election.timeout.ms=500";
-
-/// Gives all nodes these voters as their bootstrap servers, and this `controller.quorum.voters`.
+/// Sets `controller.quorum.voters` to `listed` on every node, and makes `servers` the bootstrap
+/// servers.
 fn configure(voters: &mut Voters, listed: &str, servers: &[i32]) -> TestResult {
     let servers: Vec<_> = servers.iter().map(|id| voters.peer_address(*id)).collect();
     let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
@@ -22,38 +22,31 @@ fn configure(voters: &mut Voters, listed: &str, servers: &[i32]) -> TestResult {
     Ok(())
 }
 
-/// Three voters that stand in the log, and observers. Node 1 leads.
-fn logged_voters(observers: u16) -> Result<Voters, TestError> {
-    let builder = voters(3).observers(observers).setting(SHORT_TIMEOUTS);
-    let mut voters = builder.start()?;
-    wait_for("the upgrade", s(60), || {
-        let upgrade = run(voters.client(&["quorum", "upgrade"]), "", s(60));
-        upgrade.status.success().then_some(())
-    });
+/// Starts three voters, with node 1 as the leader. After a restart, the nodes know the voter set
+/// only from the log.
+fn logged_voters(observers: u16, detection: FailureDetection) -> TestResult<Voters> {
+    let mut voters = voters(3)
+        .observers(observers)
+        .detection(detection)
+        .start()?;
     voters.append("a line\n")?;
     for id in voters.ids() {
         voters.wait_until_caught_up(id)?;
     }
     configure(&mut voters, "", &[1, 2, 3])?;
-    lead(&voters, 1);
+    make_leader(&voters, 1);
     Ok(voters)
 }
 
-fn lead(voters: &Voters, id: i32) {
-    wait_for("the chosen voter leads", s(60), || {
-        run(voters.transfer(id), "", s(30));
-        (voters.try_leader()?.leader_id == id).then_some(())
-    });
-}
-
-/// Has a node listen on another loopback address from its next start on.
+/// Moves a node's controller listener to another loopback address at its next start.
 fn move_away(voters: &mut Voters, id: i32) -> TestResult {
     let (client, peer) = (voters.address(id), voters.port(id) + 100);
     let listeners = format!("listeners=CLIENT://{client},CONTROLLER://127.0.0.1{id}:{peer}");
     Ok(voters.set(id, &listeners)?)
 }
 
-/// Has a node advertise a controller address at which nobody listens. That address.
+/// Restarts a node so that it advertises an unreachable controller address, and returns that
+/// address.
 fn advertise_wrongly(voters: &mut Voters, id: i32) -> Result<String, TestError> {
     let wrong = format!("127.0.0.1:{}", voters.free_port(id.try_into()?));
     voters.stop(id)?;
@@ -62,7 +55,7 @@ fn advertise_wrongly(voters: &mut Voters, id: i32) -> Result<String, TestError> 
     Ok(wrong)
 }
 
-/// Whether a file of the log of `id` has the host and the port of `address`, as records have them.
+/// Returns whether a segment of node `id` contains `address` in the encoding of a voters record.
 fn is_in_log(voters: &Voters, id: i32, address: &str) -> bool {
     let (host, port) = address.split_once(':').expect("an address");
     let port: u16 = port.parse().expect("a port");
@@ -71,7 +64,7 @@ fn is_in_log(voters: &Voters, id: i32, address: &str) -> bool {
     let paths = files.map(|file| file.expect("a file").path());
     let mut segments = paths.filter(|path| path.extension().is_some_and(|it| it == "log"));
     segments.any(|path| {
-        // Zeros follow the few records.
+        // The log is short, and the rest of the segment is preallocated space.
         let mut written = Vec::new();
         let read = File::open(path).and_then(|file| file.take(1 << 16).read_to_end(&mut written));
         read.is_ok() && written.windows(wanted.len()).any(|bytes| bytes == wanted)
@@ -79,7 +72,7 @@ fn is_in_log(voters: &Voters, id: i32, address: &str) -> bool {
 }
 
 fn wait_for_problem(voters: &Voters, id: i32, words: &str) {
-    wait_for(words, s(60), || {
+    wait_for(words, || {
         let ready = get(&voters.admin_address(id), "/readyz?verbose").ok()?;
         ready.body.contains(words).then_some(())
     });
@@ -87,7 +80,7 @@ fn wait_for_problem(voters: &Voters, id: i32, words: &str) {
 
 #[test]
 fn voters_that_all_move_at_once_elect_a_leader_and_the_log_gets_their_addresses() -> TestResult {
-    let mut voters = logged_voters(0)?;
+    let mut voters = logged_voters(0, FailureDetection::Default)?;
     voters.stop_all()?;
     for id in 1..=3 {
         move_away(&mut voters, id)?;
@@ -96,7 +89,7 @@ fn voters_that_all_move_at_once_elect_a_leader_and_the_log_gets_their_addresses(
     configure(&mut voters, "", &[1])?;
     voters.start_all()?;
     for id in 1..=3 {
-        wait_for("the log has the new address", s(60), || {
+        wait_for("the log has the new address", || {
             is_in_log(&voters, 1, &voters.peer_address(id)).then_some(())
         });
     }
@@ -105,10 +98,10 @@ fn voters_that_all_move_at_once_elect_a_leader_and_the_log_gets_their_addresses(
 
 #[test]
 fn voter_with_a_shorter_log_that_moves_while_the_leader_dies_is_found() -> TestResult {
-    let mut voters = logged_voters(0)?;
+    let mut voters = logged_voters(0, FailureDetection::Default)?;
     voters.stop(3)?;
     voters.append("a line that 3 lacks\n")?;
-    let epoch = voters.leader()?.leader_epoch;
+    let epoch = make_leader(&voters, 1);
     voters.kill(1)?;
     move_away(&mut voters, 3)?;
     configure(&mut voters, "", &[1, 2, 3])?;
@@ -119,7 +112,7 @@ fn voter_with_a_shorter_log_that_moves_while_the_leader_dies_is_found() -> TestR
 
 #[test]
 fn wrong_advertised_addresses_are_reported_and_stay_out_of_the_log() -> TestResult {
-    let mut voters = logged_voters(0)?;
+    let mut voters = logged_voters(0, FailureDetection::Fixed)?;
     let wrong = [
         advertise_wrongly(&mut voters, 2)?,
         advertise_wrongly(&mut voters, 3)?,
@@ -128,7 +121,7 @@ fn wrong_advertised_addresses_are_reported_and_stay_out_of_the_log() -> TestResu
         let words = format!("node {id} at {wrong}: the node advertises");
         wait_for_problem(&voters, id, &words);
     }
-    let epoch = voters.leader()?.leader_epoch;
+    let epoch = make_leader(&voters, 1);
     voters.kill(1)?;
     let leader = voters.leader_after(epoch)?.leader_id;
     voters.append("a line\n")?;
@@ -139,17 +132,17 @@ fn wrong_advertised_addresses_are_reported_and_stay_out_of_the_log() -> TestResu
 
 #[test]
 fn node_with_a_wrong_advertised_address_becomes_a_voter_only_after_its_correction() -> TestResult {
-    let mut voters = logged_voters(1)?;
+    let mut voters = logged_voters(1, FailureDetection::Fixed)?;
     let wrong = advertise_wrongly(&mut voters, 4)?;
     let reassign = ["quorum", "reassign", "--voters", "1,2,3,4"];
-    run(voters.client(&reassign), "", s(60)).expect_success();
+    run(voters.client(&reassign), "", WAIT_LIMIT).expect_success();
     let leader = voters.leader()?.leader_id;
     wait_for_problem(&voters, leader, &format!("node 4 at {wrong}"));
     assert_eq!(voters.leader()?.current_voters.len(), 3);
     voters.stop(4)?;
     voters.set(4, "advertised.listeners=")?;
     voters.start(4)?;
-    wait_for("4 is a voter", s(60), || {
+    wait_for("4 is a voter", || {
         (voters.try_leader()?.current_voters.len() == 4).then_some(())
     });
     assert!(!is_in_log(&voters, 1, &wrong));
@@ -158,11 +151,11 @@ fn node_with_a_wrong_advertised_address_becomes_a_voter_only_after_its_correctio
 
 #[test]
 fn observer_whose_leader_and_only_bootstrap_server_hangs_finds_the_next_leader() -> TestResult {
-    let mut voters = logged_voters(1)?;
+    let mut voters = logged_voters(1, FailureDetection::Default)?;
     configure(&mut voters, "", &[1])?;
     voters.stop(4)?;
     voters.restart(4)?;
-    let epoch = voters.leader()?.leader_epoch;
+    let epoch = make_leader(&voters, 1);
     voters.pause(1)?;
     voters.leader_after(epoch)?;
     Ok(voters.wait_until_caught_up(4)?)
@@ -170,27 +163,25 @@ fn observer_whose_leader_and_only_bootstrap_server_hangs_finds_the_next_leader()
 
 #[test]
 fn voters_that_know_only_ids_and_one_address_form_a_quorum_that_outlives_it() -> TestResult {
-    let mut voters = voters(3).setting(SHORT_TIMEOUTS).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .format()?;
     configure(&mut voters, "1,2,3", &[1])?;
     voters.start_all()?;
     voters.leader_after(Epoch(0))?;
     for (id, other) in [(2, 3), (3, 2)] {
-        wait_for("a voter knows the address of the other", s(60), || {
+        wait_for("a voter knows the address of the other", || {
             let status = get(&voters.admin_address(id), "/api/status").ok()?;
             let address = format!("\"{}\"", voters.peer_address(other));
             status.body.contains(&address).then_some(())
         });
     }
-    lead(&voters, 1);
-    let epoch = voters.leader()?.leader_epoch;
+    let epoch = make_leader(&voters, 1);
     voters.kill(1)?;
     voters.leader_after(epoch)?;
-    // Its only bootstrap server is itself: the others find it.
+    // Node 1 is its own only bootstrap server, so the other voters must contact it.
     voters.restart(1)?;
-    wait_for("the upgrade", s(60), || {
-        let upgrade = run(voters.client(&["quorum", "upgrade"]), "", s(60));
-        upgrade.status.success().then_some(())
-    });
+    run_until_success(&voters, &["quorum", "upgrade"]);
     let leader = voters.leader()?.leader_id;
     assert!((1..=3).all(|id| is_in_log(&voters, leader, &voters.peer_address(id))));
     Ok(())
@@ -198,10 +189,10 @@ fn voters_that_know_only_ids_and_one_address_form_a_quorum_that_outlives_it() ->
 
 #[test]
 fn ids_without_addresses_need_bootstrap_servers() -> TestResult {
-    let mut voters = voters(1).configure()?;
+    let mut voters = fixed_voter().configure()?;
     voters.set(1, "controller.quorum.voters=\nquorum.voters=1,2,3")?;
     let config = voters.config(1).to_string_lossy();
-    let refused = quorate(&["format", "--config", &config], "", s(30));
+    let refused = quorate(&["format", "--config", &config], "", WAIT_LIMIT);
     let words = "controller.quorum.bootstrap.servers is missing";
     assert!(refused.stderr.contains(words), "{refused:?}");
     Ok(())
@@ -209,24 +200,22 @@ fn ids_without_addresses_need_bootstrap_servers() -> TestResult {
 
 #[test]
 fn client_listener_as_a_bootstrap_server_is_reported() -> TestResult {
-    let mut voters = voters(1).observers(1).format()?;
+    let mut voters = voters(1).observers(1).configure()?;
     let client = voters.address(1);
     let servers = format!("controller.quorum.bootstrap.servers={client}");
     voters.set(2, &format!("controller.quorum.voters=\n{servers}"))?;
-    voters.start_all()?;
+    voters.start(1)?;
+    voters.start(2)?;
     let words = format!("a bootstrap server at {client}: this is a client listener");
     wait_for_problem(&voters, 2, &words);
-    wait_for("the log says it", s(30), || {
-        voters.log(2).contains(&words).then_some(())
-    });
+    voters.wait_for_log(2, &[&words]);
     Ok(())
 }
 
 /// A wrong address would stay in the log when a second voter is added.
 #[test]
 fn only_voter_writes_its_new_address_only_after_it_has_reached_it() -> TestResult {
-    let mut voters = voters(1).setting(SHORT_TIMEOUTS).start()?;
-    run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    let mut voters = voter().start()?;
     let wrong = advertise_wrongly(&mut voters, 1)?;
     wait_for_problem(&voters, 1, &format!("at {wrong}: the node advertises"));
     voters.append("a line\n")?;
@@ -236,7 +225,7 @@ fn only_voter_writes_its_new_address_only_after_it_has_reached_it() -> TestResul
     let right = voters.peer_address(1);
     voters.set(1, &format!("advertised.listeners=CONTROLLER://{right}"))?;
     voters.start(1)?;
-    wait_for("the log has the new address", s(60), || {
+    wait_for("the log has the new address", || {
         is_in_log(&voters, 1, &right).then_some(())
     });
     Ok(())
@@ -248,13 +237,8 @@ fn leader_that_was_elected_at_its_start_names_all_nodes_to_clients() -> TestResu
     let id = voters.leader()?.leader_id % 3 + 1;
     voters.stop(id)?;
     voters.restart(id)?;
-    wait_for("the transfer", s(60), || {
-        run(voters.transfer(id), "", s(40))
-            .status
-            .success()
-            .then_some(())
-    });
-    wait_for("all nodes in the response", s(20), || {
+    make_leader(&voters, id);
+    wait_within("all nodes in the response", s(20), || {
         let cluster: DescribeClusterResponse =
             call(voters.port(id), DescribeClusterRequest::default());
         (cluster.brokers.len() == 3).then_some(())

@@ -1,6 +1,6 @@
 //! Commands find the quorum and the name of its topic without flags.
 
-use crate::common::{QUORATE, TestResult, assert_refused, run, s, voters};
+use crate::common::{QUORATE, TestResult, WAIT_LIMIT, assert_refused, run, voters, wait_for};
 use std::process::Command;
 
 fn command(server: &str, arguments: &[&str]) -> Command {
@@ -15,8 +15,8 @@ fn command(server: &str, arguments: &[&str]) -> Command {
 fn commands_take_the_address_from_the_environment() -> TestResult {
     let voters = voters(3).start()?;
     let (server, leader) = (voters.bootstrap(), voters.leader()?.leader_id);
-    run(command(&server, &["append"]), "hello\n", s(30)).expect_success();
-    let read = run(command(&server, &["tail"]), "", s(30)).expect_success();
+    run(command(&server, &["append"]), "hello\n", WAIT_LIMIT).expect_success();
+    let read = run(command(&server, &["tail"]), "", WAIT_LIMIT).expect_success();
     assert!(read.contains("hello"), "{read}");
 
     let to = voters.others(leader)[0].to_string();
@@ -24,45 +24,55 @@ fn commands_take_the_address_from_the_environment() -> TestResult {
         run(
             command(&server, &["quorum", "transfer", "--to", &to]),
             "",
-            s(30),
+            WAIT_LIMIT,
         )
     };
-    // The leader stays if the disk of the other voter stalls for a moment.
-    let done = (0..5).map(|_| transfer()).find(|one| one.status.success());
-    let said = done.expect("a transfer").expect_success();
+    // The leader aborts the transfer if the successor's disk stalls.
+    let said = wait_for("a transfer", || {
+        let finished = transfer();
+        finished.status.success().then_some(finished.stdout)
+    });
     assert!(said.starts_with(&format!("leader {to} ")), "{said}");
 
     for first in [voters.admin_address(1), voters.peer_address(1)] {
-        run(command(&format!("{first},{server}"), &["tail"]), "", s(30)).expect_success();
+        run(
+            command(&format!("{first},{server}"), &["tail"]),
+            "",
+            WAIT_LIMIT,
+        )
+        .expect_success();
     }
 
     let mixed = format!("{server},{}", voters.peer_address(1));
     let describe = ["quorum", "describe", "--bootstrap-controller", &mixed];
-    run(command(&server, &describe), "", s(30)).expect_success();
+    run(command(&server, &describe), "", WAIT_LIMIT).expect_success();
 
     let wrong = "host:no-port";
-    let refused = run(command(wrong, &["tail"]), "", s(30));
+    let refused = run(command(wrong, &["tail"]), "", WAIT_LIMIT);
     assert_refused(&refused, &["$QUORATE_BOOTSTRAP_SERVER"]);
     let flag = ["tail", "--bootstrap-server", &server];
-    run(command(wrong, &flag), "", s(30)).expect_success();
+    run(command(wrong, &flag), "", WAIT_LIMIT).expect_success();
     let file = voters.data_dir(1).join("rules.txt").display().to_string();
     let local = ["acl", "add", "allow READ topic * bob", "--file", &file];
-    run(command(wrong, &local), "", s(30)).expect_success();
+    run(command(wrong, &local), "", WAIT_LIMIT).expect_success();
     Ok(())
 }
 
 #[test]
 fn commands_take_the_topic_from_the_server() -> TestResult {
-    let mut voter = voters(1).setting("quorum.topic.name=settings").format()?;
+    let mut voter = voters(1)
+        .setting("quorum.topic.name=settings")
+        .configure()?;
     voter.start(1)?;
+    voter.wait_for_bootstrap()?;
     let server = voter.bootstrap();
-    run(command(&server, &["append"]), "hello\n", s(30)).expect_success();
+    run(command(&server, &["append"]), "hello\n", WAIT_LIMIT).expect_success();
     let read = run(
         command(&server, &["tail", "--topic", "settings"]),
         "",
-        s(30),
+        WAIT_LIMIT,
     );
     assert!(read.expect_success().contains("hello"));
-    run(command(&server, &["quorum", "describe"]), "", s(30)).expect_success();
+    run(command(&server, &["quorum", "describe"]), "", WAIT_LIMIT).expect_success();
     Ok(())
 }

@@ -1,15 +1,12 @@
-//! All voters die at one moment. What was acknowledged is there afterwards, and an atomic batch is
-//! whole or not there.
+//! Kills all voters at once. Acknowledged records must survive, and an atomic batch must be either
+//! complete or absent.
 //!
-//! A killed process takes nothing from the kernel, so this shows what a node does with whatever
-//! state its files are in. The tests in `tests/power` take unflushed sectors away as well.
+//! Killing a process leaves the page cache intact. The tests in `tests/power` also discard
+//! unflushed sectors.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{
-    Background, Load, Record, TestResult, pause, quorate, read_all, s, stop_and_compare, voters,
+use crate::common::{
+    Background, Load, Record, TestResult, WAIT_LIMIT, fault_voters, pause, quorate, read_all,
+    stop_and_compare, wait_for,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +15,7 @@ use std::time::Duration;
 
 #[test]
 fn everything_acknowledged_survives_the_death_of_all_voters_at_once() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 4);
     for cut in 1..=3 {
@@ -34,25 +31,25 @@ fn everything_acknowledged_survives_the_death_of_all_voters_at_once() -> TestRes
     Ok(())
 }
 
-/// Lines of an atomic batch, each of 1 KiB: more than a block, a network packet and a socket
+/// The number of 1 KiB lines in an atomic batch, chosen to exceed a block, a packet and a socket
 /// buffer.
 const LINES: usize = 150;
-/// Commands that append at once, so that a kill meets one on its way.
+/// The number of concurrent append commands, so that a kill is likely to interrupt one.
 const APPENDERS: u64 = 3;
-/// Numbers of one appender's batches.
+/// The size of each appender's range of batch numbers.
 const BATCHES_MAX: u64 = 1_000_000;
 
-/// Commits atomic batches, each appender one after the other, until told to stop.
+/// Background threads that commit atomic batches until they are stopped.
 struct AtomicAppends {
     committed: Arc<AtomicU64>,
     appenders: Vec<Background<Vec<Outcome>>>,
 }
 
-/// How one `quorate append --atomic` ended.
+/// The result of one `quorate append --atomic`.
 struct Outcome {
-    /// The batch's number, in each of its records.
+    /// The batch number, which every record of the batch contains.
     batch: u64,
-    /// Whether the command said that it is committed.
+    /// Whether the command reported the batch as committed.
     committed: bool,
 }
 
@@ -81,7 +78,7 @@ impl AtomicAppends {
 
     fn wait_for_commits(&self, more: u64) {
         let target = self.committed.load(Ordering::Acquire) + more;
-        common::wait_for(&format!("{more} more atomic batches"), s(40), || {
+        wait_for(&format!("{more} more atomic batches"), || {
             (self.committed.load(Ordering::Acquire) >= target).then_some(())
         });
     }
@@ -95,10 +92,10 @@ impl AtomicAppends {
     }
 }
 
-/// Whether the command said that the batch is committed.
+/// Appends one atomic batch, and returns whether the command reported it as committed.
 fn append_atomically(bootstrap: &str, batch: u64) -> bool {
     let arguments = ["append", "--atomic", "--bootstrap-server", bootstrap];
-    let finished = quorate(&arguments, &lines_of(batch), s(60));
+    let finished = quorate(&arguments, &lines_of(batch), WAIT_LIMIT);
     let committed = finished.status.success();
     let printed = finished.stdout.lines().count();
     assert!(!committed || printed == LINES, "{finished:?}");
@@ -111,11 +108,11 @@ fn lines_of(batch: u64) -> String {
         .collect()
 }
 
-/// The atomic batches in a log, by number, and how often each is there: a command whose connection
-/// broke sends its batch again, not knowing that it was committed.
+/// Counts the copies of each atomic batch in `log`. A command may resend a committed batch after it
+/// loses its connection.
 ///
 /// # Panics
-/// If a batch is not whole: all its lines, in order, at offsets without a gap.
+/// Panics unless every batch has all its lines, in order and at consecutive offsets.
 fn whole_batches(log: &[Record]) -> BTreeMap<u64, usize> {
     let mut batches = BTreeMap::new();
     for copy in log.chunks(LINES) {
@@ -143,12 +140,12 @@ fn batch_and_line(record: &Record) -> (u64, usize) {
 
 #[test]
 fn an_atomic_batch_is_whole_or_not_there_through_kills() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let appends = AtomicAppends::start(&bootstrap);
     for round in 0..6 {
         appends.wait_for_commits(5);
-        // Another moment of an append each time.
+        // The delay is the input: each round interrupts a different phase of an append.
         pause(Duration::from_millis(7 * round));
         if round % 2 == 0 {
             voters.kill_all(&[1, 2, 3])?;

@@ -1,15 +1,16 @@
 //! Nodes with fixed voters that are formatted without a cluster id take it from their quorum.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{TestResult, get, quorate, run, s, voters, wait_for};
+use super::run_until_success;
+use crate::common::{
+    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, get, quorate, wait_for,
+};
 use quorate_testbed::{CLUSTER_ID, Voters};
 use serde_json::Value;
 use std::fs;
 
-/// The cluster id of a node, once its meta.properties and its status have the same one.
+/// Waits until a node's `meta.properties` and status agree on a cluster id, and returns that id.
 fn adopted(voters: &Voters, id: i32) -> String {
-    wait_for("the node has a cluster id", s(60), || {
+    wait_for("the node has a cluster id", || {
         let status = get(&voters.admin_address(id), "/api/status").ok()?;
         let status: Value = serde_json::from_str(&status.body).ok()?;
         let shown = status["node"]["cluster_id"].as_str()?;
@@ -24,13 +25,17 @@ fn format_again(voters: &Voters, id: i32) -> TestResult {
     let config = voters.config(id).to_string_lossy();
     let format = ["format", "--config", &config, "--flush-method", "parallel"];
     let arguments = [&format[..], &["--cluster-id", "from-quorum"]].concat();
-    quorate(&arguments, "", s(30)).expect_success();
+    quorate(&arguments, "", WAIT_LIMIT).expect_success();
     Ok(())
 }
 
 #[test]
 fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
-    let mut voters = voters(3).observers(1).cluster_id("from-quorum").format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .observers(1)
+        .cluster_id("from-quorum")
+        .format()?;
     voters.start(1)?;
     voters.start(2)?;
     let id = adopted(&voters, 1);
@@ -40,11 +45,8 @@ fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
     voters.start(3)?;
     assert_eq!(adopted(&voters, 3), id);
     voters.restart(leader.leader_id)?;
-    // A node that joins later reads the id in the record of the voters.
-    wait_for("the upgrade", s(60), || {
-        let upgrade = run(voters.client(&["quorum", "upgrade"]), "", s(60));
-        upgrade.status.success().then_some(())
-    });
+    // A node that joins later reads the id from the voters record.
+    run_until_success(&voters, &["quorum", "upgrade"]);
     voters.start(4)?;
     assert_eq!(adopted(&voters, 4), id);
     Ok(())
@@ -52,7 +54,10 @@ fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
 
 #[test]
 fn voter_and_observer_without_a_cluster_id_take_that_of_the_others() -> TestResult {
-    let mut voters = voters(3).observers(1).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .observers(1)
+        .format()?;
     format_again(&voters, 3)?;
     format_again(&voters, 4)?;
     voters.start_all()?;

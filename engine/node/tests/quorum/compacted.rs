@@ -1,11 +1,11 @@
-//! A quorum that keeps the latest record of each key: its disks hold little more than that, and
-//! every reader and every new node gets the whole state.
+//! Compaction and retention keep disk usage small, while readers and new nodes of a compacted log
+//! still receive the complete state.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
+use super::{change_voter, make_leader, produce_at_leader, run_until_success};
+use crate::common::keys::set_policy;
 use crate::common::{
-    RawClient, TestResult, assert_refused, commit_offset, committed_offset, get, quorate, read_all,
-    run, s, voters, wait_for,
+    RawClient, TestResult, WAIT_LIMIT, assert_refused, commit_offset, committed_offset,
+    fault_voters, fixed_voter, fixed_voters, get, quorate, read_all, run, voters, wait_for,
 };
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
@@ -15,12 +15,12 @@ use std::fs;
 
 type State = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// INVALID_RECORD.
+/// Kafka's INVALID_RECORD error code.
 const INVALID: i16 = 87;
 const KEYS: u32 = 40;
 const RECORDS_IN_BATCH: u32 = 50;
 
-/// A batch of records for some of the keys; a few delete theirs.
+/// Builds a batch of pseudo-random updates and tombstones, and applies it to `state`.
 fn updates(round: u32, state: &mut State) -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     for number in 0..RECORDS_IN_BATCH {
@@ -42,12 +42,12 @@ fn updates(round: u32, state: &mut State) -> Vec<u8> {
     builder.build()
 }
 
-/// Appends `rounds` batches, whoever leads.
+/// Commits one batch for each round at the current leader.
 fn append(voters: &Voters, rounds: std::ops::Range<u32>, state: &mut State) {
     let mut client = None;
     for round in rounds {
         let batch = updates(round, state);
-        wait_for("an append", s(60), || {
+        wait_for("an append", || {
             if client.is_none() {
                 let leader = voters.try_leader()?.leader_id;
                 client = RawClient::connect(&voters.address(leader)).ok();
@@ -62,7 +62,7 @@ fn append(voters: &Voters, rounds: std::ops::Range<u32>, state: &mut State) {
     }
 }
 
-/// What a consumer from the beginning knows in the end, and how many records it took.
+/// Consumes the whole log, and returns the resulting state and the number of records read.
 fn state_read(bootstrap: &str) -> (State, usize) {
     let mut state = State::new();
     let (mut count, mut last) = (0, -1);
@@ -87,11 +87,7 @@ fn log_start(voters: &Voters, id: i32) -> Option<i64> {
     status(voters, id)?["quorum"]["log_start_offset"].as_i64()
 }
 
-fn ask(voters: &Voters, arguments: &[&str]) -> String {
-    run(voters.client(arguments), "", s(30)).expect_success()
-}
-
-/// Bytes of the segments and snapshots that hold records.
+/// Returns the total size of a node's segments and snapshots.
 fn bytes_kept(voters: &Voters, id: i32) -> u64 {
     let files = fs::read_dir(voters.log_dir(id)).expect("a log").flatten();
     let holds = |name: &str| name.ends_with(".log") || name.ends_with(".checkpoint");
@@ -101,42 +97,51 @@ fn bytes_kept(voters: &Voters, id: i32) -> u64 {
         .sum()
 }
 
+/// Fixed voters may include older releases, which cannot read a compacted log.
+#[test]
+fn fixed_voters_refuse_compaction_until_they_are_upgraded() -> TestResult {
+    let voters = fixed_voters(3).start()?;
+    let compact = || set_policy(&voters, &["cleanup.policy=compact"]);
+    assert_refused(&compact(), &["quorate quorum upgrade"]);
+    run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
+    assert!(
+        compact()
+            .expect_success()
+            .contains("cleanup.policy=compact")
+    );
+    Ok(())
+}
+
 #[test]
 fn compacted_quorum_stays_small_and_everybody_gets_its_state() -> TestResult {
     let segment = 128 * 1024;
-    let mut voters = voters(3)
+    let mut voters = fault_voters(3)
         .observers(1)
         .setting(format!("internal.metadata.log.segment.bytes={segment}"))
         .setting("metadata.log.max.record.bytes.between.snapshots=65536")
         .start()?;
     let mut state = State::new();
     append(&voters, 0..20, &mut state);
-    // The configuration names the voters, so replicas of older releases may be among them.
-    let refused = run(
-        voters.client(&["quorum", "policy", "--set", "cleanup.policy=compact"]),
-        "",
-        s(30),
-    );
-    assert_refused(&refused, &["quorate quorum upgrade"]);
-    ask(&voters, &["quorum", "upgrade"]);
-    let said = ask(
+
+    let said = run_until_success(
         &voters,
         &["quorum", "policy", "--set", "cleanup.policy=compact"],
     );
     assert!(said.contains("cleanup.policy=compact"), "{said}");
 
-    let leader = voters.leader()?.leader_id;
-    let mut client = RawClient::connect(&voters.address(leader))?;
-    let refused = client.produce(&crate::common::batch(b"no key"))?;
-    assert_eq!(refused.error, INVALID);
-    assert!(commit_offset(voters.port(leader), "g", 17).is_none());
+    let (error, _) = produce_at_leader(&voters, &crate::common::batch(b"no key"));
+    assert_eq!(error, INVALID);
+    wait_for("an offset commit", || {
+        let port = voters.port(voters.try_leader()?.leader_id);
+        commit_offset(port, "g", 17).is_none().then_some(())
+    });
     append(&voters, 20..300, &mut state);
     for id in 1..=4 {
-        wait_for("the log to begin later", s(60), || {
+        wait_for("the log to begin later", || {
             (log_start(&voters, id)? > 5_000).then_some(())
         });
         // 15,000 records take 3.3 MB.
-        wait_for("the disk to hold little more than the state", s(60), || {
+        wait_for("the disk to hold little more than the state", || {
             (bytes_kept(&voters, id) < 8 * segment).then_some(())
         });
     }
@@ -144,50 +149,42 @@ fn compacted_quorum_stays_small_and_everybody_gets_its_state() -> TestResult {
     assert_eq!(found, state);
     assert!(count < 5_000, "{count} records");
 
-    // A killed voter, and one whose disk is gone.
+    // Voter 1 crashes, and then voter 2 loses its disk.
     voters.kill(1)?;
     voters.start(1)?;
     voters.wait_until_caught_up(1)?;
-    ask(&voters, &["quorum", "remove-voter", "--id", "2"]);
+    change_voter(&voters, "remove-voter", 2, 2);
     voters.kill(2)?;
     fs::remove_dir_all(voters.data_dir(2))?;
-    let config = voters.config(2).to_string_lossy().into_owned();
-    let arguments = [
-        "format",
-        "--config",
-        &*config,
-        "--cluster-id",
-        "from-quorum",
-    ];
-    quorate(&arguments, "", s(30)).expect_success();
     voters.start(2)?;
     append(&voters, 300..320, &mut state);
-    ask(&voters, &["quorum", "add-voter", "--id", "2"]);
+    voters.wait_until_caught_up(2)?;
+    change_voter(&voters, "add-voter", 2, 3);
     assert!(log_start(&voters, 2) > Some(5_000), "it loaded a snapshot");
     for id in [1, 2] {
-        wait_for("it to lead", s(60), || {
-            run(voters.transfer(id), "", s(30));
-            (voters.try_leader()?.leader_id == id).then_some(())
-        });
+        make_leader(&voters, id);
         assert_eq!(state_read(&voters.address(id)).0, state, "voter {id}");
         assert_eq!(committed_offset(&voters, "g"), Some(17), "voter {id}");
     }
     back_up_and_restore(&voters, &state)
 }
 
-/// A new quorum begins with a backup of this one.
+/// Restores a backup of `voters` into a new quorum, and checks that it contains `state`.
 fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
     let dir = crate::common::scratch_dir();
     let file = dir.path().join("quorum.snapshot");
     let file = file.to_string_lossy();
-    let saved = ask(voters, &["snapshot", "save", &*file]);
+    let before = voters.leader()?.high_watermark.0;
+    let saved = run_until_success(voters, &["snapshot", "save", &*file]);
     assert!(saved.contains("cleanup.policy=compact"), "{saved}");
-    let inspected = quorate(&["snapshot", "inspect", "--json", &*file], "", s(30));
+    let inspected = quorate(&["snapshot", "inspect", "--json", &*file], "", WAIT_LIMIT);
     let inspected: Value = serde_json::from_str(&inspected.expect_success())?;
-    let end = voters.leader()?.high_watermark.0;
-    assert_eq!(inspected["end_offset"], end);
+    // These two offsets differ only if an election has appended a control record.
+    let after = voters.leader()?.high_watermark.0;
+    let end = inspected["end_offset"].as_i64().expect("an offset");
+    assert!((before..=after).contains(&end), "{before} {end} {after}");
 
-    let mut new = crate::common::voter().configure()?;
+    let mut new = fixed_voter().configure()?;
     let text = fs::read_to_string(new.config(1))?;
     let lines = text.lines();
     let lines = lines.filter(|line| !line.starts_with("controller.quorum.voters"));
@@ -205,23 +202,23 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
         &*file,
     ];
 
-    // A damaged backup is named, and nothing is formatted.
+    // `format` rejects a damaged backup with an error that names the file.
     let sound = fs::read(&*file)?;
     let mut damaged = sound.clone();
     damaged[sound.len() / 2] ^= 1;
     fs::write(&*file, damaged)?;
     assert_refused(
-        &quorate(&arguments, "", s(30)),
+        &quorate(&arguments, "", WAIT_LIMIT),
         &[&*file, "Use another backup"],
     );
     fs::write(&*file, &sound[..sound.len() / 2])?;
     assert_refused(
-        &quorate(&arguments, "", s(30)),
+        &quorate(&arguments, "", WAIT_LIMIT),
         &[&*file, "Use another backup"],
     );
     fs::write(&*file, sound)?;
 
-    quorate(&arguments, "", s(30)).expect_success();
+    quorate(&arguments, "", WAIT_LIMIT).expect_success();
     new.start_all()?;
     assert_eq!(state_read(&new.bootstrap()).0, *state);
     let mut state = state.clone();
@@ -241,27 +238,22 @@ fn old_records_go_by_the_size_of_the_log() -> TestResult {
     let voters = voters(3)
         .setting("internal.metadata.log.segment.bytes=65536")
         .start()?;
-    ask(&voters, &["quorum", "upgrade"]);
-    let settings = ["cleanup.policy=delete", "retention.bytes=200000"];
-    let arguments = [
-        "quorum",
-        "policy",
-        "--set",
-        settings[0],
-        "--set",
-        settings[1],
+    let settings = [
+        "conditions=off",
+        "cleanup.policy=delete",
+        "retention.bytes=200000",
     ];
-    ask(&voters, &arguments);
+    set_policy(&voters, &settings).expect_success();
     append(&voters, 0..100, &mut State::new());
     for id in 1..=3 {
-        wait_for("old records to go", s(60), || {
+        wait_for("old records to go", || {
             (log_start(&voters, id)? > 1_000).then_some(())
         });
     }
     let leader = voters.leader()?.leader_id;
     let mut client = RawClient::connect(&voters.address(leader))?;
     assert_eq!(client.fetch(0, 0)?.error, 1, "OFFSET_OUT_OF_RANGE");
-    let first = ask(&voters, &["tail"]);
+    let first = run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success();
     let first = first
         .split(':')
         .next()

@@ -1,8 +1,9 @@
-//! A snapshot that rots is replaced by that of another voter.
+//! A voter replaces a corrupt snapshot with a copy from another voter.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{RawClient, TestResult, get, read_all, run, s, voters, wait_for};
+use super::{make_leader, produce_at_leader, run_until_success};
+use crate::common::{
+    FailureDetection, RawClient, TestResult, fault_voters, get, read_all, voters, wait_for,
+};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use std::path::PathBuf;
 
 const KEYS: usize = 200;
 
-/// Appends a record of 2,000 bytes for each key, whoever leads.
+/// Commits a record of 2,000 bytes for each key at the current leader.
 pub fn put(voters: &Voters, keys: impl Iterator<Item = usize>) {
     let keys: Vec<String> = keys.map(|key| format!("key {key}")).collect();
     for keys in keys.chunks(10) {
@@ -25,16 +26,11 @@ pub fn put(voters: &Voters, keys: impl Iterator<Item = usize>) {
                 headers: &[],
             });
         }
-        let batch = builder.build();
-        wait_for("an append", s(60), || {
-            let leader = voters.try_leader()?.leader_id;
-            let mut client = RawClient::connect(&voters.address(leader)).ok()?;
-            (client.produce(&batch).ok()?.error == 0).then_some(())
-        });
+        assert_eq!(produce_at_leader(voters, &builder.build()).0, 0);
     }
 }
 
-/// The files of a log with this extension, ascending.
+/// Returns the sorted paths in a node's log directory that have this extension.
 pub fn files(voters: &Voters, id: i32, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(voters.log_dir(id)).expect("a log").flatten();
     let paths = entries.map(|entry| entry.path());
@@ -51,21 +47,21 @@ pub fn flip(path: &PathBuf, position: u64) {
     written.expect("a changed byte");
 }
 
-/// Three voters with a compacted log. All keys but the first are only in their snapshots.
+/// Starts three voters with a compacted log, in which all keys except the first exist only in
+/// snapshots.
 pub fn compacted_quorum() -> TestResult<Voters> {
     let voters = voters(3)
+        .detection(FailureDetection::Fixed)
         .setting("internal.metadata.log.segment.bytes=131072")
         .setting("metadata.log.max.record.bytes.between.snapshots=65536")
         .start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    for arguments in [&["quorum", "upgrade"][..], &policy] {
-        run(voters.client(arguments), "", s(30)).expect_success();
-    }
+    run_until_success(&voters, &policy);
     put(&voters, 0..KEYS);
     let end = voters.leader()?.high_watermark.0;
     put(&voters, std::iter::repeat_n(0, 200));
     for id in 1..=3 {
-        wait_for("the log to begin after the keys", s(60), || {
+        wait_for("the log to begin after the keys", || {
             let first = files(&voters, id, "log").into_iter().next()?;
             let start: i64 = first.file_stem()?.to_str()?.parse().ok()?;
             (start >= end).then_some(())
@@ -74,25 +70,23 @@ pub fn compacted_quorum() -> TestResult<Voters> {
     Ok(voters)
 }
 
-/// Lets the node lead, and reads all keys from it.
+/// Waits until node `id` is healthy, makes it the leader, and checks that it serves all keys.
 pub fn expect_all_keys_at(voters: &Voters, id: i32) {
-    wait_for("the node to be ready and sound", s(60), || {
+    wait_for("the node to be ready and sound", || {
         let ready = get(&voters.admin_address(id), "/readyz?verbose").ok()?;
         (ready.status == 200 && !ready.body.contains("]log:")).then_some(())
     });
-    wait_for("it to lead", s(60), || {
-        run(voters.transfer(id), "", s(30));
-        (voters.try_leader()?.leader_id == id).then_some(())
-    });
+    make_leader(voters, id);
     let records = read_all(&voters.address(id)).into_iter();
     let keys: BTreeSet<_> = records.map(|record| record.key).collect();
     assert_eq!(keys.len(), KEYS, "voter {id}");
 }
 
-/// Damages the snapshot of a running node, also if it makes another one meanwhile.
-fn rot_until(voters: &Voters, id: i32, words: &str, mut meanwhile: impl FnMut()) {
+/// Corrupts the newest snapshot of a running node until it logs `words`. Calls `meanwhile` on every
+/// poll.
+fn corrupt_snapshot_until(voters: &Voters, id: i32, words: &str, mut meanwhile: impl FnMut()) {
     let mut damaged = None;
-    wait_for(words, s(60), || {
+    wait_for(words, || {
         let log = voters.log(id);
         let newest = files(voters, id, "checkpoint").pop()?;
         let end: i64 = newest
@@ -120,7 +114,7 @@ fn leader_with_a_damaged_snapshot_hands_over_and_loads_another() -> TestResult {
     let first = voters.leader()?;
     let id = first.leader_id;
     let mut client = RawClient::connect(&voters.address(id))?;
-    rot_until(&voters, id, "repaired the log", || {
+    corrupt_snapshot_until(&voters, id, "repaired the log", || {
         let _ = client.fetch(5, 0);
         let _ = client.fetch(100, 0);
     });
@@ -135,14 +129,14 @@ fn damaged_snapshots_of_two_voters_are_found_without_a_reader_and_wait_for_the_t
     let mut voters = compacted_quorum()?;
     voters.stop_all()?;
     for id in [1, 2] {
-        // An older one is of no use: the log begins after the keys.
+        // Older snapshots are corrupted too, and the keys are no longer in the log.
         for snapshot in files(&voters, id, "checkpoint") {
             flip(&snapshot, 200_000);
         }
         voters.start(id)?;
     }
     for id in [1, 2] {
-        wait_for("the damage to be named", s(60), || {
+        wait_for("the damage to be named", || {
             let ready = get(&voters.admin_address(id), "/readyz?verbose").ok()?;
             ready.body.contains("[-]log: DAMAGED").then_some(())
         });
@@ -157,19 +151,18 @@ fn damaged_snapshots_of_two_voters_are_found_without_a_reader_and_wait_for_the_t
 #[test]
 fn leader_that_has_never_compacted_makes_a_snapshot_for_a_damaged_voter() -> TestResult {
     for policy in ["cleanup.policy=keep", "cleanup.policy=delete"] {
-        let mut voters = voters(3)
+        let mut voters = fault_voters(3)
             .setting("internal.metadata.log.segment.bytes=131072")
-            .format()?;
+            .configure()?;
         voters.set(1, "metadata.log.max.record.bytes.between.snapshots=65536")?;
         voters.start_all()?;
         let set = |voters: &Voters, setting: &str| {
-            let command = voters.client(&["quorum", "policy", "--set", setting]);
-            run(command, "", s(30)).expect_success();
+            run_until_success(voters, &["quorum", "policy", "--set", setting]);
         };
-        run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+        set(&voters, "conditions=off");
         set(&voters, "cleanup.policy=compact");
         put(&voters, 0..KEYS);
-        wait_for("only voter 1 to shorten its log", s(20), || {
+        wait_for("only voter 1 to shorten its log", || {
             put(&voters, std::iter::repeat_n(0, 10));
             let first = files(&voters, 1, "log").into_iter().next()?;
             let start: usize = first.file_stem()?.to_str()?.parse().ok()?;
@@ -178,7 +171,7 @@ fn leader_that_has_never_compacted_makes_a_snapshot_for_a_damaged_voter() -> Tes
         // The timestamps of these records are from 1970.
         set(&voters, "retention.ms=-1");
         set(&voters, policy);
-        // A start forgets all but the newest policies.
+        // A restarted node remembers only the newest policies.
         for day in 2..12 {
             set(
                 &voters,
@@ -190,9 +183,7 @@ fn leader_that_has_never_compacted_makes_a_snapshot_for_a_damaged_voter() -> Tes
             flip(&snapshot, 200_000);
         }
         voters.start_all()?;
-        wait_for("the repair", s(60), || {
-            voters.log(1).contains("repaired the log").then_some(())
-        });
+        voters.wait_for_log(1, &["repaired the log"]);
         expect_all_keys_at(&voters, 1);
     }
     Ok(())

@@ -1,12 +1,10 @@
-//! Damage that a start finds is repaired from the other voters, where that is safe.
-
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+//! A node repairs corruption that it finds at startup from the other voters, if that is safe.
 
 use crate::common::{
-    TestResult, assert_refused, quorate, run, s, scratch_dir, server, stop_and_compare, voters,
-    wait_for, wait_for_log,
+    TestResult, WAIT_LIMIT, assert_refused, fault_voters, quorate, run, scratch_dir,
+    stop_and_compare, voters, wait_for,
 };
-use crate::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
+use crate::quorum::damaged_snapshots::{compacted_quorum, expect_all_keys_at, files, flip, put};
 use quorate_storage::{NewVoters, restore_backup};
 use quorate_testbed::Voters;
 use std::fs;
@@ -16,34 +14,34 @@ fn start_repaired(voters: &mut Voters, id: i32) -> TestResult {
     let count = |voters: &Voters| voters.log(id).matches("so no step is needed").count();
     let before = count(voters);
     voters.start(id)?;
-    wait_for("the repair", s(60), || {
-        (count(voters) > before).then_some(())
-    });
+    wait_for("the repair", || (count(voters) > before).then_some(()));
     Ok(())
 }
 
 #[test]
 fn damaged_and_missing_segments_come_back_and_a_lost_end_does_not() -> TestResult {
-    let mut voters = voters(3)
+    let mut voters = fault_voters(3)
         .setting("internal.metadata.log.segment.bytes=131072")
         .start()?;
     put(&voters, 0..200);
     voters.wait_until_caught_up(1)?;
+    voters.wait_until_caught_up(2)?;
     voters.kill_all(&[1, 2, 3])?;
     let segments = files(&voters, 1, "log");
     flip(segments.last().expect("a segment"), 100);
     flip(&segments[0], 5_000);
     fs::remove_file(&segments[1])?;
-    // One sound voter is enough, although it has no leader.
+    // One intact voter is enough for the repair, even without a leader.
     voters.start(2)?;
     start_repaired(&mut voters, 1)?;
     expect_all_keys_at(&voters, 1);
     voters.start(3)?;
     stop_and_compare(&mut voters)?;
 
-    // Nothing says how far the log of a killed node went.
+    // A killed node has not recorded its log end, so it cannot safely replace its last segment.
     voters.start_all()?;
     put(&voters, 0..10);
+    voters.wait_until_caught_up(1)?;
     voters.kill(1)?;
     fs::remove_file(files(&voters, 1, "log").last().expect("a segment"))?;
     voters.start(1)?;
@@ -66,12 +64,12 @@ fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestRe
     start_repaired(&mut voters, 1)?;
     expect_all_keys_at(&voters, 1);
 
-    // The others go on, in a later epoch. Their snapshots end after this log.
+    // The other voters continue in a later epoch, until their snapshots are ahead of this log.
     voters.stop(1)?;
     let left = files(&voters, 1, "log").pop().expect("a segment");
     put(&voters, std::iter::repeat_n(0, 300));
     for id in [2, 3] {
-        wait_for("the log to begin later", s(60), || {
+        wait_for("the log to begin later", || {
             let first = files(&voters, id, "log").into_iter().next()?;
             (first.file_name() > left.file_name()).then_some(())
         });
@@ -87,9 +85,9 @@ fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestRe
 #[test]
 fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
     let mut voters = compacted_quorum()?;
-    // No snapshot gets the last records, so a node cannot do without its last segment.
+    // Without compaction, the last records exist only in the last segment.
     let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
-    run(voters.client(&keep), "", s(30)).expect_success();
+    run(voters.client(&keep), "", WAIT_LIMIT).expect_success();
     put(&voters, 0..3);
     voters.wait_until_caught_up(3)?;
     for (id, extension) in [(2, "checkpoint"), (3, "log")] {
@@ -102,10 +100,11 @@ fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
             }
         }
         voters.start(id)?;
-        wait_for_log(&voters, id, &["the log has no history id"]);
+        voters.wait_for_log(id, &["the log has no history id"]);
+        voters.barrier(id);
+        voters.kill(id)?;
         // A segment with few records may need no copy.
         assert!(!voters.log(id).contains("repaired the log with the copy"));
-        voters.kill(id)?;
     }
     Ok(())
 }
@@ -117,7 +116,7 @@ fn export_or_snapshot_of_another_cluster_in_the_folder_of_a_log_stops_the_start(
     let export = |voters: &Voters, to: &Path| {
         let mut command = voters.client(&["checkpoint"]);
         command.arg("--to").arg(to);
-        run(command, "", s(30))
+        run(command, "", WAIT_LIMIT)
     };
     assert_refused(&export(&own, &own.log_dir(1)), &["keeps its log there"]);
     let exported = PathBuf::from(export(&own, other.path()).expect_success().trim());
@@ -125,7 +124,7 @@ fn export_or_snapshot_of_another_cluster_in_the_folder_of_a_log_stops_the_start(
     let (backup, restored) = (other.path().join("backup"), other.path().join("restored"));
     let mut save = own.client(&["snapshot", "save"]);
     save.arg(&backup);
-    run(save, "", s(30)).expect_success();
+    run(save, "", WAIT_LIMIT).expect_success();
     fs::create_dir(&restored)?;
     let first = NewVoters::Configured(&[1]);
     let foreign = restore_backup(&backup, &restored, Some("other"), first, &mut |_| ())?;
@@ -140,9 +139,12 @@ fn export_or_snapshot_of_another_cluster_in_the_folder_of_a_log_stops_the_start(
         ),
     ] {
         fs::copy(file, own.log_dir(1).join(name))?;
-        assert_refused(&server(own.config(1)), &[words, "Move the file"]);
+        assert_refused(
+            &run(own.node_command(1), "", WAIT_LIMIT),
+            &[words, "Move the file"],
+        );
         let verify = [Path::new("log"), Path::new("verify"), &own.log_dir(1)];
-        assert_refused(&quorate(&verify, "", s(30)), &[words, "Move the file"]);
+        assert_refused(&quorate(&verify, "", WAIT_LIMIT), &[words, "Move the file"]);
         fs::remove_file(own.log_dir(1).join(name))?;
     }
     own.start(1)?;

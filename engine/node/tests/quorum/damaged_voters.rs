@@ -1,19 +1,19 @@
-//! Old records that rot on the disks of two voters of three are repaired from the third.
+//! Voters repair corrupt or missing records with copies from another voter.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
+use super::{make_leader, produce_at_leader, run_until_success};
 use crate::common::{
-    RawClient, TestResult, batch, get, run, s, stop_and_compare, voters, wait_for, wait_for_log,
+    RawClient, TestResult, WAIT_LIMIT, batch, fault_voters, get, numbered_batch, run,
+    stop_and_compare, voters, wait_for,
 };
-use crate::damaged_snapshots::{expect_all_keys_at, files, put};
+use crate::quorum::damaged_snapshots::{expect_all_keys_at, files, put};
 use quorate_testbed::Voters;
 use std::fs;
 
-/// The record that two disks lose: ten thousand bytes of this value.
+/// The byte that fills the 10,000-byte value of the record to be corrupted.
 const DAMAGED: u8 = 41;
 
 /// Flips one bit in the middle of record 41.
-fn rot(voters: &Voters, id: i32) {
+fn corrupt_record(voters: &Voters, id: i32) {
     let segment = voters.log_dir(id).join("00000000000000000000.log");
     let mut bytes = fs::read(&segment).expect("a segment");
     let value = [DAMAGED; 10_000];
@@ -24,73 +24,79 @@ fn rot(voters: &Voters, id: i32) {
 
 #[test]
 fn records_that_rotted_on_two_voters_of_three_come_back_from_the_third() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
+    // The producer is idempotent, so that a retry after an election stores no second copy.
+    let producer = RawClient::connect(&voters.address(1))?
+        .init_producer_id(None)?
+        .id;
     let offsets = (1..=100_u8).map(|number| {
-        wait_for("an append", s(60), || {
-            let leader = voters.try_leader()?.leader_id;
-            let mut client = RawClient::connect(&voters.address(leader)).ok()?;
-            let appended = client.produce(&batch(&[number; 10_000])).ok()?;
-            (appended.error == 0).then_some(appended.offset)
-        })
+        let batch = numbered_batch(&[number; 10_000], producer, 0, i32::from(number) - 1);
+        let (error, offset) = produce_at_leader(&voters, &batch);
+        assert_eq!(error, 0);
+        offset
     });
     let offsets: Vec<i64> = offsets.collect();
     let offset = offsets[usize::from(DAMAGED) - 1];
+    for id in 1..=3 {
+        voters.wait_until_caught_up(id)?;
+    }
     voters.stop_all()?;
-    rot(&voters, 1);
-    rot(&voters, 2);
-    // Nobody has the record as long as the third is away: nothing is cut, and every place says so.
+    corrupt_record(&voters, 1);
+    corrupt_record(&voters, 2);
+    // While voter 3 is down, no intact copy is available. The nodes must report that instead of
+    // truncating their logs.
     voters.start(1)?;
     voters.start(2)?;
     let range = format!("cannot read offsets {offset} to ");
     let lacks = "No other voter that responds has these records";
     for id in [1, 2] {
-        let said = wait_for("the damage to be named", s(60), || {
+        let said = wait_for("the damage to be named", || {
             let ready = get(&voters.admin_address(id), "/readyz?verbose").ok()?;
             let said = ready.body.contains(&range) && ready.body.contains(lacks);
             said.then_some(ready.body)
         });
         assert!(said.contains("[-]log: DAMAGED"), "{said}");
-        wait_for_log(&voters, id, &[&range]);
+        voters.wait_for_log(id, &[&range]);
     }
-    wait_for("describe to name the damage", s(60), || {
-        let said = run(voters.client(&["quorum", "describe"]), "", s(20)).expect_success();
+    wait_for("describe to name the damage", || {
+        let said = run_until_success(&voters, &["quorum", "describe"]);
         (said.contains("damaged_log: node") && said.contains(&range)).then_some(())
     });
 
     voters.start(3)?;
     for id in [1, 2] {
-        wait_for("the repair", s(60), || {
-            voters.log(id).contains("repaired the log").then_some(())
-        });
-        wait_for("the node to be ready", s(60), || {
+        voters.wait_for_log(id, &["repaired the log"]);
+        wait_for("the node to be ready", || {
             let ready = get(&voters.admin_address(id), "/readyz").ok()?;
             (ready.status == 200).then_some(())
         });
-        wait_for("it to lead", s(60), || {
-            run(voters.transfer(id), "", s(30));
-            (voters.try_leader()?.leader_id == id).then_some(())
+        wait_for("the repaired voter serves the record", || {
+            make_leader(&voters, id);
+            let mut client = RawClient::connect(&voters.address(id)).ok()?;
+            let error = client.fetch(offset, 0).ok()?.error;
+            // Only an election excuses an error: LEADER_NOT_AVAILABLE or NOT_LEADER_OR_FOLLOWER.
+            assert!(matches!(error, 0 | 5 | 6), "error {error}");
+            (error == 0).then_some(())
         });
-        let mut client = RawClient::connect(&voters.address(id))?;
-        assert_eq!(client.fetch(offset, 0)?.error, 0, "voter {id}");
     }
     stop_and_compare(&mut voters)
 }
 
 #[test]
 fn segment_that_is_removed_or_emptied_under_a_running_leader_comes_back() -> TestResult {
-    let mut voters = voters(3)
+    let mut voters = fault_voters(3)
         .setting("internal.metadata.log.segment.bytes=131072")
         .start()?;
     put(&voters, 0..200);
-    // Now no record is in memory.
+    // The restart empties the caches, so reads go to the segment files.
     voters.kill_all(&[1, 2, 3])?;
     voters.start_all()?;
     let id = voters.leader()?.leader_id;
     let segments = files(&voters, id, "log");
     fs::remove_file(&segments[1])?;
     fs::write(&segments[2], "")?;
-    wait_for("both repairs", s(60), || {
-        run(voters.transfer(id), "", s(30));
+    wait_for("both repairs", || {
+        run(voters.transfer(id), "", WAIT_LIMIT);
         let mut client = RawClient::connect(&voters.address(id)).ok()?;
         for segment in &segments[1..3] {
             client
@@ -105,13 +111,9 @@ fn segment_that_is_removed_or_emptied_under_a_running_leader_comes_back() -> Tes
 
 #[test]
 fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let append = |voters: &Voters, number: u8| {
-        wait_for("an append", s(60), || {
-            let leader = voters.try_leader()?.leader_id;
-            let mut client = RawClient::connect(&voters.address(leader)).ok()?;
-            (client.produce(&batch(&[number; 10_000])).ok()?.error == 0).then_some(())
-        });
+        assert_eq!(produce_at_leader(voters, &batch(&[number; 10_000])).0, 0);
     };
     append(&voters, DAMAGED);
     voters.wait_until_caught_up(2)?;
@@ -120,13 +122,11 @@ fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> Te
     voters.wait_until_caught_up(1)?;
     voters.stop(3)?;
     voters.stop(1)?;
-    rot(&voters, 1);
+    corrupt_record(&voters, 1);
     voters.start(1)?;
     voters.start(2)?;
     append(&voters, 4);
-    wait_for("the repair", s(60), || {
-        voters.log(1).contains("repaired the log").then_some(())
-    });
+    voters.wait_for_log(1, &["repaired the log"]);
     Ok(())
 }
 
@@ -134,7 +134,7 @@ fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> Te
 fn record_in_the_last_block_is_repaired_while_nobody_writes() -> TestResult {
     let mut voters = voters(3).start()?;
     let follower = voters.others(voters.leader()?.leader_id)[0];
-    // The start checks only the batches after the last entry of the index.
+    // Recovery at startup checks only the batches after the last index entry.
     voters.append(&format!("{}\n", "x".repeat(3_000)))?;
     voters.append(&format!("{}damaged\n", "y".repeat(1_100)))?;
     voters.append("last\n")?;
@@ -147,11 +147,7 @@ fn record_in_the_last_block_is_repaired_while_nobody_writes() -> TestResult {
     bytes[at.expect("the record")] ^= 1;
     fs::write(&segment, bytes)?;
     voters.restart(follower)?;
-    wait_for_log(
-        &voters,
-        follower,
-        &["its damaged records came from another voter"],
-    );
+    voters.wait_for_log(follower, &["its damaged records came from another voter"]);
     assert!(fs::read(&segment)? == sound);
     Ok(())
 }

@@ -1,10 +1,11 @@
-//! How a node finds its quorum: by one address that leads to any of several nodes, and while every
-//! address changes.
+//! Nodes find their quorum through a load balancer, and while all addresses change.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
+use super::make_leader;
 use crate::common::stranger::Stranger;
-use crate::common::{TestResult, get, run, s, voter_list, voters, wait_for};
+use crate::common::{
+    FailureDetection, TestResult, fault_voters, fixed_voters, get, poll_until, s, voter_list,
+    voters, wait_for, wait_within,
+};
 use quorate_raft::Offset;
 use quorate_testbed::Voters;
 use quorate_wire::api_versions::ApiVersionsRequest;
@@ -15,8 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{io, thread};
 
-/// One address for `targets`: each connection leads to the next of them. The port is free again
-/// when the returned count is dropped.
+/// Starts a round-robin proxy for `targets`, and returns its connection counter. The proxy stops
+/// after the counter is dropped.
 fn virtual_address(port: u16, targets: Vec<String>) -> Arc<AtomicUsize> {
     let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
     let taken = Arc::new(AtomicUsize::new(0));
@@ -24,23 +25,22 @@ fn virtual_address(port: u16, targets: Vec<String>) -> Arc<AtomicUsize> {
     listener.set_nonblocking(true).expect("a socket");
     thread::spawn(move || {
         while Arc::strong_count(&count) > 1 {
-            let Ok((client, _)) = listener.accept() else {
-                thread::sleep(std::time::Duration::from_millis(2));
+            let Some((client, _)) = poll_until(s(1), || listener.accept().ok()) else {
                 continue;
             };
             let index = count.fetch_add(1, Ordering::Relaxed);
             let target = TcpStream::connect(&targets[index % targets.len()]);
             if let Ok(target) = target {
-                pass_on(&client, &target);
-                pass_on(&target, &client);
+                forward(&client, &target);
+                forward(&target, &client);
             }
         }
     });
     taken
 }
 
-/// Copies from one to the other until either ends.
-fn pass_on(from: &TcpStream, to: &TcpStream) {
+/// Copies bytes in a background thread until either socket closes.
+fn forward(from: &TcpStream, to: &TcpStream) {
     let mut from = from.try_clone().expect("a socket");
     let mut to = to.try_clone().expect("a socket");
     thread::spawn(move || {
@@ -49,7 +49,7 @@ fn pass_on(from: &TcpStream, to: &TcpStream) {
     });
 }
 
-/// Has a voter listen on another loopback address from its next start on.
+/// Moves a voter's listeners to `host` at its next start.
 fn move_to(voters: &mut Voters, id: i32, host: &str) -> TestResult {
     let (client, peer) = (voters.port(id), voters.port(id) + 100);
     let listeners = format!("CLIENT://{host}:{client},CONTROLLER://{host}:{peer}");
@@ -57,8 +57,8 @@ fn move_to(voters: &mut Voters, id: i32, host: &str) -> TestResult {
     Ok(())
 }
 
-/// Tells a voter where all voters are now.
-fn tell_voters(voters: &mut Voters, id: i32) -> TestResult {
+/// Writes the current addresses of all voters into the configuration of voter `id`.
+fn update_voter_list(voters: &mut Voters, id: i32) -> TestResult {
     let list = voter_list(voters, &[1, 2, 3]);
     voters.set(id, &format!("controller.quorum.voters={list}"))?;
     Ok(())
@@ -71,7 +71,7 @@ fn append_and_reach(voters: &Voters, id: i32) -> TestResult {
     Ok(())
 }
 
-/// The end of observer `id`, as the leader knows it.
+/// Returns the log end offset that the leader reports for observer `id`.
 fn observed_end(voters: &Voters, id: i32) -> Option<Offset> {
     let leader = voters.try_leader()?;
     let mut observers = leader.observers.iter();
@@ -82,11 +82,11 @@ fn observed_end(voters: &Voters, id: i32) -> Option<Offset> {
     )
 }
 
-/// Observer 5 knows one address alone, where nobody is. Observer 4 knows that one and another,
-/// which leads to 5 first, who can tell it nothing, and then to a voter.
+/// Observer 5 knows only an unreachable address. Observer 4 also knows a proxy, which connects it
+/// to observer 5 twice before it reaches a voter.
 #[test]
 fn an_observer_finds_its_leader_by_an_address_that_leads_to_any_node() -> TestResult {
-    let mut voters = voters(3).observers(2).format()?;
+    let mut voters = fault_voters(3).observers(2).configure()?;
     let (nobody, anybody) = (voters.free_port(0), voters.free_port(1));
     for (id, known) in [
         (4, format!("127.0.0.1:{nobody},127.0.0.1:{anybody}")),
@@ -97,23 +97,23 @@ fn an_observer_finds_its_leader_by_an_address_that_leads_to_any_node() -> TestRe
     }
     let targets = [5, 5, 1, 2, 3].map(|id| voters.peer_address(id));
     let taken = virtual_address(anybody, targets.into());
-    voters.start_all()?;
+    // Observer 5 never finishes bootstrap, which `start_all` would wait for.
+    for id in (1..=5).rev() {
+        voters.start(id)?;
+    }
+    voters.leader()?;
     append_and_reach(&voters, 4)?;
     assert!(taken.load(Ordering::Relaxed) >= 3, "it was led to 5 twice");
     assert_eq!(observed_end(&voters, 5), None, "it knows nobody");
     let admin = voters.admin_address(4);
-    wait_for(
-        "the leader says how far behind the observer is",
-        s(10),
-        || {
-            let metrics = get(&admin, "/metrics").ok()?.body;
-            let told = [
-                "quorate_leader_log_end_offset ",
-                "quorate_observer_caught_up_seconds ",
-            ];
-            told.iter().all(|name| metrics.contains(name)).then_some(())
-        },
-    );
+    wait_for("the leader says how far behind the observer is", || {
+        let metrics = get(&admin, "/metrics").ok()?.body;
+        let told = [
+            "quorate_leader_log_end_offset ",
+            "quorate_observer_caught_up_seconds ",
+        ];
+        told.iter().all(|name| metrics.contains(name)).then_some(())
+    });
 
     let leader = voters.leader()?;
     voters.kill(leader.leader_id)?;
@@ -121,27 +121,29 @@ fn an_observer_finds_its_leader_by_an_address_that_leads_to_any_node() -> TestRe
     append_and_reach(&voters, 4)
 }
 
-/// The voters move one by one, each to another address with a configuration of its own that names
-/// all others where they are by then. Nobody else is told: the leader says where it is.
+/// The voters move one at a time. Only the moving voter gets an updated voter list, so the others
+/// must learn the leader's address from the leader.
 #[test]
 fn every_address_of_a_quorum_changes_one_by_one() -> TestResult {
-    let mut voters = voters(3).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .format()?;
     for id in 1..=3 {
         move_to(&mut voters, id, &format!("127.0.0.{id}"))?;
     }
     for id in 1..=3 {
-        tell_voters(&mut voters, id)?;
+        update_voter_list(&mut voters, id)?;
     }
     voters.start_all()?;
     for id in [2, 3, 1] {
         voters.stop(id)?;
         move_to(&mut voters, id, &format!("127.0.0.1{id}"))?;
-        // What 2 has of the others is old by the time that they move.
-        tell_voters(&mut voters, id)?;
+        // Voter 2 moves first, so its list becomes outdated when the others move.
+        update_voter_list(&mut voters, id)?;
         voters.start(id)?;
         append_and_reach(&voters, id)?;
     }
-    // Whoever leads, each of the others can take over.
+    // Failover still works with the outdated lists.
     for _ in 0..3 {
         let leader = voters.leader()?;
         voters.kill(leader.leader_id)?;
@@ -152,14 +154,14 @@ fn every_address_of_a_quorum_changes_one_by_one() -> TestResult {
     Ok(())
 }
 
-/// Clients of voter 2 find it at another address than before; its peers do not.
+/// Only the client listener of voter 2 moves. Its controller listener keeps its address.
 #[test]
 fn clients_are_sent_to_where_the_leader_is_now() -> TestResult {
     let mut voters = voters(3).start()?;
     let all_know = |voters: &Voters, leader: i32, host: &str| {
-        run(voters.transfer(leader), "", s(20)).expect_success();
+        make_leader(voters, leader);
         for id in [1, 3] {
-            wait_for("a node knows where the leader's clients go", s(20), || {
+            wait_within("a node names the leader's client address", s(20), || {
                 (leader_host(&voters.address(id))? == host).then_some(())
             });
         }
@@ -175,7 +177,7 @@ fn clients_are_sent_to_where_the_leader_is_now() -> TestResult {
     Ok(())
 }
 
-/// Where the node at `address` sends clients.
+/// Returns the leader's host from a Metadata response of the node at `address`.
 fn leader_host(address: &str) -> Option<String> {
     let request = ApiRequest::Metadata(MetadataRequest::default());
     let answer = Stranger::try_connect(address).ok()?.ask(12, &request);
@@ -189,11 +191,11 @@ fn leader_host(address: &str) -> Option<String> {
 
 #[test]
 fn voter_that_starts_alone_lists_itself_only_to_librdkafka() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     voters.leader()?;
     voters.kill_all(&[1, 2, 3])?;
     voters.start(1)?;
-    let response = wait_for("a response", s(30), || {
+    let response = wait_for("a response", || {
         let mut client = Stranger::try_connect(&voters.address(1)).ok()?;
         client.ask(12, &MetadataRequest::default().into()).ok()
     });

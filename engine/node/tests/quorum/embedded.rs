@@ -1,19 +1,20 @@
-//! The commands, the status page and Kafka's clients on a quorum inside a program.
+//! The CLI, the admin endpoints and Kafka clients work with a quorum that is embedded in an
+//! application.
 
 #[allow(dead_code)]
 #[path = "../../../embed/tests/embedded/quorum.rs"]
 mod quorum;
 
-use crate::common::{Finished, get, quorate, read_all, s, scrape};
+use crate::common::{Finished, WAIT_LIMIT, get, quorate, read_all, s, scrape, wait_for};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
 use quorate_security::ClientSecurity;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
-use quorum::{Quorum, add, count, counter, until};
+use quorum::{Quorum, add, commit, count, counter, read};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn run(line: &str, input: &str) -> Finished {
-    quorate(&line.split('|').collect::<Vec<_>>(), input, s(60))
+    quorate(&line.split('|').collect::<Vec<_>>(), input, WAIT_LIMIT)
 }
 
 fn recover(quorum: &Quorum) {
@@ -62,7 +63,7 @@ fn clients_see_the_commands_and_append_only_admitted_records() {
         !policy.status.success() && policy.stderr.contains("state machine"),
         "{policy:?}"
     );
-    until("the state's check", || {
+    wait_for("the state's check", || {
         get(&admin, "/readyz?verbose")
             .unwrap()
             .body
@@ -77,7 +78,7 @@ fn a_backup_under_load_restores_the_state_of_its_end() {
     let (old, new) = (Quorum::of(3), Quorum::of(3));
     let (nodes, backup, is_saved) = (old.start_all(), old.dir(9), AtomicBool::new(false));
     old.fill(0, &nodes[0]);
-    let propose = || nodes[1].propose(vec![0; 2000]).wait().unwrap();
+    let propose = || commit(&nodes[1], vec![0; 2000]);
     let mut applied = vec![propose()];
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -106,10 +107,7 @@ fn a_backup_under_load_restores_the_state_of_its_end() {
     let nodes = [0, 1, 2]
         .map(|id| Node::start(new.config(id).restore_if_empty(&backup), counter(None)).unwrap());
     for node in &nodes {
-        assert_eq!(
-            node.read(|state| (state.count, state.backups)).wait(),
-            Ok((total, 1))
-        );
+        assert_eq!(read(node, |state| (state.count, state.backups)), (total, 1));
     }
     assert_eq!(add(&nodes[0]), total + 1);
 }
@@ -128,11 +126,11 @@ fn a_backup_without_a_saved_state_is_applied_once_at_each_restore() {
         let first = start(0).unwrap();
         assert_eq!(first.read_stale(|state| state.count).wait(), Ok(2));
         let _others = [1, 2].map(|id| start(id).unwrap());
-        let applied = first.propose("+1").wait().unwrap();
+        let applied = commit(&first, "+1");
         assert!(applied.output == 3 && applied.offset > used + 1_000_000);
-        assert_eq!(first.read(|state| state.backups).wait(), Ok(1));
+        assert_eq!(read(&first, |state| state.backups), 1);
         used = applied.offset;
-        until("a snapshot with the result of the restore", || {
+        wait_for("a snapshot with the result of the restore", || {
             let files = std::fs::read_dir(new.dir(0).join("__cluster_metadata-0")).ok()?;
             let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
             let mut ends = names.filter_map(|name| {
@@ -155,8 +153,8 @@ fn a_recovered_survivor_keeps_the_state() {
     recover(&quorum);
     let survivor = quorum.start(0, None);
     assert_eq!(
-        survivor.read(|state| (state.count, state.backups)).wait(),
-        Ok((total, 1))
+        read(&survivor, |state| (state.count, state.backups)),
+        (total, 1)
     );
     let config = Config::join(quorum.dir(3), 3, &quorum.address(3), &quorum.address(0));
     assert_eq!(
@@ -220,7 +218,7 @@ fn the_client_of_a_node_works_on_after_the_ca_is_replaced() {
     let security = ClientSecurity::from_file(&settings).unwrap();
     let address = quorum.address(0);
     let (host, port) = address.rsplit_once(':').unwrap();
-    until("the new certificates", || {
+    wait_for("the new certificates", || {
         BlockingClient::connect(host, port.parse().unwrap(), "test", s(20), &security).ok()
     });
     runtime.block_on(client.quorum_info()).unwrap();
@@ -229,7 +227,7 @@ fn the_client_of_a_node_works_on_after_the_ca_is_replaced() {
 #[test]
 fn own_files_that_are_ahead_of_a_recovered_log_are_refused() {
     let quorum = Quorum::of(1);
-    let end = quorum.start(0, None).propose("+1").wait().unwrap().offset + 1;
+    let end = commit(&quorum.start(0, None), "+1").offset + 1;
     recover(&quorum);
     let start = |stored_end| {
         Node::start(

@@ -1,15 +1,11 @@
-//! After a change of leaders a consumer asks where the epoch of its last record ended (KIP-320),
-//! and learns that nothing it read is gone.
+//! After a leader change, a consumer asks where the epoch of its last record ended (KIP-320), to
+//! verify that the log was not truncated.
 //!
-//! kafka-python reads on only when it has heard so.
+//! kafka-python does not continue reading until it has this response.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+use crate::common::{EpochEnd, FailureDetection, RawClient, TestResult, batch, voters, wait_for};
 
-use crate::common;
-
-use common::{EpochEnd, RawClient, TestResult, batch, s, voters, wait_for};
-
-/// No such epoch in the log.
+/// The response for an epoch that is not in the log.
 const NONE: EpochEnd = EpochEnd {
     error: 0,
     epoch: -1,
@@ -27,9 +23,9 @@ fn end(epoch: i32, end: i64) -> EpochEnd {
     }
 }
 
-/// Appends a record; its offset, once it is committed.
+/// Commits a record and returns its offset.
 fn append(client: &mut RawClient) -> i64 {
-    wait_for("an append is acknowledged", s(20), || {
+    wait_for("an append is acknowledged", || {
         let produced = client.produce(&batch(b"record")).expect("an answer");
         (produced.error == 0).then_some(produced.offset)
     })
@@ -37,7 +33,7 @@ fn append(client: &mut RawClient) -> i64 {
 
 #[test]
 fn a_new_leader_tells_where_the_epoch_of_the_old_one_ended() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let old = voters.leader()?;
     let last_of_old = append(&mut RawClient::connect(&voters.address(old.leader_id))?);
     voters.kill(old.leader_id)?;

@@ -1,9 +1,9 @@
-//! An idempotent producer gets a final error: each other record is stored once, and later appends
-//! work.
+//! When one record of an idempotent producer fails permanently, its other records are stored
+//! exactly once and later appends succeed.
 
 use crate::common::{
-    RawClient, TOPIC, TestResult, client_config, numbered_batch, read_all, run, s, voter, voters,
-    wait_for,
+    RawClient, TOPIC, TestResult, WAIT_LIMIT, client_config, numbered_batch, read_all, run, voter,
+    voters, wait_for,
 };
 use rdkafka::ClientContext;
 use rdkafka::config::RDKafkaLogLevel;
@@ -45,9 +45,7 @@ impl ProducerContext for Reports {
 fn librdkafka_stores_a_record_once_that_timed_out_before_a_refused_one() -> TestResult {
     let voters = voters(3).start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    for command in [&["quorum", "upgrade"], &policy[..]] {
-        run(voters.client(command), "", s(30)).expect_success();
-    }
+    run(voters.client(&policy), "", WAIT_LIMIT).expect_success();
     let producer: BaseProducer<Reports> = client_config(&voters.bootstrap())
         .set("enable.idempotence", "true")
         .set("linger.ms", "0")
@@ -63,7 +61,7 @@ fn librdkafka_stores_a_record_once_that_timed_out_before_a_refused_one() -> Test
     };
     let reports = producer.context();
     send(Some("a"), "first");
-    producer.flush(s(30))?;
+    producer.flush(WAIT_LIMIT)?;
 
     let followers = voters.others(voters.leader()?.leader_id);
     followers.iter().try_for_each(|id| voters.pause(*id))?;
@@ -71,15 +69,15 @@ fn librdkafka_stores_a_record_once_that_timed_out_before_a_refused_one() -> Test
     send(Some("b"), "timed out");
     send(None, "refused");
     send(Some("c"), "in flight");
-    wait_for("a batch times out", s(30), || {
+    wait_for("a batch times out", || {
         producer.poll(Duration::from_millis(20));
         let has_failed = reports.has_failed_batch.load(Ordering::Relaxed);
         has_failed.then_some(())
     });
     followers.iter().try_for_each(|id| voters.resume(*id))?;
-    producer.flush(s(30))?;
+    producer.flush(WAIT_LIMIT)?;
     send(Some("d"), "later");
-    producer.flush(s(30))?;
+    producer.flush(WAIT_LIMIT)?;
 
     let log = read_all(&voters.bootstrap());
     let values = log.into_iter().filter_map(|record| record.value);

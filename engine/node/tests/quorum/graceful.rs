@@ -1,30 +1,29 @@
-//! A leader that is asked to stop hands over: others commit within 100 ms, and clients only notice
-//! that somebody else answers.
+//! A leader that receives SIGTERM transfers leadership. Its successor commits within 100 ms, and
+//! producers see no error.
 //!
-//! What is measured: from just before SIGTERM is sent to the moment when a client holds the
-//! response to a Produce (acks=all) that another voter led to its commit. One connection to each of
-//! the other voters sends it over and over, each time 1 ms after it was refused. So election,
-//! LeaderChange record, a record of the client and its way there and back are all in the time.
+//! The measurement starts just before the signal, and ends when a client receives an
+//! acknowledgement (acks=all) from another voter. One probe per follower resends a Produce 1 ms
+//! after each rejection. The time therefore includes the election, the LeaderChange record, and the
+//! round trip and commit of one client record.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common;
-
-use common::{
-    Background, Deadline, Load, PROBE_VALUE, RawClient, TestResult, batch, pause, read_all, s,
-    stop_and_compare, voters,
+use crate::common::{
+    Background, FailureDetection, Load, PROBE_VALUE, RawClient, TestResult, WAIT_LIMIT, batch,
+    pause, read_all, stop_and_compare, voters,
 };
 use quorate_testbed::Voters;
+use rustix::process::Signal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// Hand-overs per size of the quorum. The median counts: the machine does other things as well.
+/// The number of leadership transfers per test. Only the median is checked, to filter out noise.
 const ROUNDS: usize = 7;
-/// The promise. It is checked only with `LATENCY=1`.
+/// The maximum median time without a leader, which is checked only with `LATENCY=1`.
 const LIMIT: Duration = Duration::from_millis(100);
 
-/// NOT_LEADER_OR_FOLLOWER: ask somebody else.
+/// Kafka's NOT_LEADER_OR_FOLLOWER error code.
 const NOT_LEADER: i16 = 6;
 
 #[test]
@@ -38,7 +37,10 @@ fn five_voters_commit_without_an_error_after_the_leader_is_asked_to_stop() -> Te
 }
 
 fn hand_over_again_and_again(count: u16) -> TestResult {
-    let mut voters = voters(count).alone().start()?;
+    let mut voters = voters(count)
+        .detection(FailureDetection::Fixed)
+        .alone()
+        .start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 2);
     load.wait_for_acks(100);
@@ -46,39 +48,42 @@ fn hand_over_again_and_again(count: u16) -> TestResult {
     let mut times = times.collect::<TestResult<Vec<Duration>>>()?;
 
     let report = load.finish();
-    // Also: no producer was told of an error.
+    // This also checks that no delivery failed.
     report.assert_all_kept(&read_all(&bootstrap));
     stop_and_compare(&mut voters)?;
 
     times.sort();
     println!("{count} voters, from SIGTERM to a commit by the new leader: {times:?}");
     let median = times[ROUNDS / 2];
-    if common::checks_latency() {
+    if crate::common::checks_latency() {
         assert!(median < LIMIT, "median {median:?} of {times:?}");
     }
     Ok(())
 }
 
-/// Stops the leader and starts it again. How long clients had none.
+/// Stops and restarts the leader. Returns the time from the signal to the successor's first commit.
 fn hand_over(voters: &mut Voters, load: &Load) -> TestResult<Duration> {
     let old = voters.leader()?;
     let probes = Probes::start(voters, old.leader_id)?;
+    // `stop` would include its barrier in the measured time.
+    voters.barrier(old.leader_id);
     let start = Instant::now();
-    voters.stop(old.leader_id)?;
+    voters.signal(old.leader_id, Signal::TERM)?;
+    assert!(voters.wait_for_end(old.leader_id)?.success());
     let committed = probes.first_commit();
     load.wait_for_acks(50);
     voters.restart(old.leader_id)?;
     Ok(committed.duration_since(start))
 }
 
-/// One thread and connection for each voter but the leader, each trying to commit a record.
+/// One thread per follower, each of which tries to commit a record at that follower.
 struct Probes {
     commits: mpsc::Receiver<Instant>,
     _threads: Vec<Background<()>>,
 }
 
 impl Probes {
-    /// Returns when all are connected and were refused once, since another voter leads.
+    /// Starts the probes, after each follower has rejected one Produce.
     fn start(voters: &Voters, leader: i32) -> TestResult<Self> {
         let (commit_out, commits) = mpsc::channel();
         let mut threads = Vec::new();
@@ -97,26 +102,25 @@ impl Probes {
         })
     }
 
-    /// When the first commit was known to a client.
+    /// Returns the time at which the first probe received an acknowledgement.
     fn first_commit(self) -> Instant {
-        let first = self.commits.recv_timeout(s(20));
+        let first = self.commits.recv_timeout(WAIT_LIMIT);
         first.expect("a commit by another voter")
     }
 }
 
 fn try_to_commit(mut client: RawClient, commits: &mpsc::Sender<Instant>, stop: &AtomicBool) {
     let record = batch(PROBE_VALUE);
-    let deadline = Deadline::after(s(20));
-    while !stop.load(Ordering::Acquire) && deadline.is_ahead() {
+    while !stop.load(Ordering::Acquire) {
         match client.produce(&record) {
             Ok(produced) if produced.error == 0 => {
-                // The test may have ended with another's commit.
+                // The receiver is gone if another probe committed first.
                 let _ = commits.send(Instant::now());
                 return;
             }
-            // Leaves the CPUs to those who elect a leader.
+            // This paces the probe, so that the election gets enough CPU time.
             Ok(_) => pause(Duration::from_millis(1)),
-            // Seen by the test if nobody commits.
+            // The test fails only if no probe commits.
             Err(error) => return eprintln!("a probe lost its connection: {error}"),
         }
     }

@@ -1,15 +1,22 @@
-//! Members of consumer groups across leaders, the end of the log, and the commands for groups.
+//! Consumer group membership and the latest offset across leader changes, and the `quorate group`
+//! commands.
 
+use crate::common::stranger::{Stranger, decode_answer, frame};
 use crate::common::{
-    TestResult, call, commit_offset, get, read_all, run, s, scrape, voters, wait_for, watermarks,
+    FailureDetection, TOPIC, TestResult, WAIT_LIMIT, call, commit_offset, fault_voters, get,
+    read_all, run, scrape, voters, wait_for, watermarks,
 };
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
 use quorate_testbed::Voters;
+use quorate_wire::end_quorum_epoch::{
+    EndQuorumEpochPartition, EndQuorumEpochRequest, EndQuorumEpochTopic,
+};
 use quorate_wire::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use quorate_wire::join_group::{JoinGroupProtocol, JoinGroupRequest, JoinGroupResponse};
 use quorate_wire::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest, SyncGroupResponse};
+use quorate_wire::{ApiRequest, ApiResponse, Writer};
 
 const GROUP: &str = "readers";
 
@@ -22,14 +29,14 @@ pub struct Member {
     generation: i32,
 }
 
-/// The response of the leader, once that coordinates.
+/// Calls `ask` with the leader's port until the leader responds as the group coordinator.
 fn at_leader<R>(voters: &Voters, ask: impl Fn(u16) -> (ErrorCode, R)) -> (ErrorCode, R) {
     let not_now = [
         ErrorCode::NOT_COORDINATOR,
         ErrorCode::COORDINATOR_NOT_AVAILABLE,
         ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ];
-    wait_for("a coordinator", s(30), || {
+    wait_for("a coordinator", || {
         Some(ask(voters.port(voters.try_leader()?.leader_id)))
             .filter(|(error, _)| !not_now.contains(error))
     })
@@ -58,7 +65,7 @@ impl Member {
         member
     }
 
-    /// Offers an assignment, and returns the one that counts.
+    /// Proposes an assignment with SyncGroup, and returns the assignment that is in effect.
     fn sync(&self, voters: &Voters, assignment: &'static [u8]) -> Bytes {
         let request = SyncGroupRequest {
             group_id: GROUP.to_owned(),
@@ -120,8 +127,41 @@ fn replace_leader(voters: &mut Voters, is_graceful: bool) -> TestResult {
     Ok(voters.wait_until_caught_up(old.leader_id)?)
 }
 
+/// Returns once the leader has begun a leadership transfer to the paused voter `to`.
+fn begin_transfer(voters: &Voters, to: i32) -> TestResult<Stranger> {
+    let leader = voters.leader()?;
+    let request = ApiRequest::from(EndQuorumEpochRequest {
+        topics: vec![EndQuorumEpochTopic {
+            topic_name: TOPIC.to_owned(),
+            partitions: vec![EndQuorumEpochPartition {
+                leader_id: leader.leader_id,
+                leader_epoch: leader.leader_epoch,
+                preferred_successors: vec![to],
+                ..Default::default()
+            }],
+        }],
+        ..Default::default()
+    });
+    let mut body = Writer::new();
+    request.encode(0, &mut body)?;
+    let mut operator = Stranger::connect(&voters.peer_address(leader.leader_id));
+    // The second transfer aborts the first, so the first response shows that the second has begun.
+    operator.send(&frame(request.api().code(), 0, &body.into_bytes()).repeat(2));
+    let response = decode_answer(request.api(), 0, operator.receive()?)?;
+    let ApiResponse::EndQuorumEpoch(response) = response else {
+        panic!("{response:?}")
+    };
+    let error = response.topics[0].partitions[0].error_code;
+    assert_eq!(error, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE);
+    Ok(operator)
+}
+
 fn group(voters: &Voters, arguments: &[&str]) -> Result<String, String> {
-    let ended = run(voters.client(&[&["group"], arguments].concat()), "", s(40));
+    let ended = run(
+        voters.client(&[&["group"], arguments].concat()),
+        "",
+        WAIT_LIMIT,
+    );
     if ended.status.success() {
         Ok(ended.stdout)
     } else {
@@ -131,7 +171,7 @@ fn group(voters: &Voters, arguments: &[&str]) -> Result<String, String> {
 
 #[test]
 fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let member = Member::join(&voters);
     for is_graceful in [false, true] {
         replace_leader(&mut voters, is_graceful)?;
@@ -153,17 +193,13 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
 
 #[test]
 fn member_that_joins_during_a_handover_is_stored() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let lagging = voters.leader()?.leader_id % 3 + 1;
     voters.wait_until_caught_up(lagging)?;
     voters.pause(lagging)?;
     voters.append("one\n")?;
-    let transfer = voters.transfer(lagging);
-    let member = std::thread::scope(|scope| {
-        scope.spawn(|| run(transfer, "", s(60)));
-        (0..6).for_each(|_| crate::common::pause(std::time::Duration::from_millis(50)));
-        Member::join(&voters)
-    });
+    let _operator = begin_transfer(&voters, lagging)?;
+    let member = Member::join(&voters);
     voters.resume(lagging)?;
     replace_leader(&mut voters, false)?;
     assert_eq!(member.heartbeat(&voters), ErrorCode::NONE);
@@ -192,7 +228,7 @@ fn static_member_with_an_id_that_was_never_stored_is_not_fenced() -> TestResult 
 
 #[test]
 fn latest_offset_follows_the_last_record_whatever_comes_after_it() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     assert_eq!(watermarks(&voters), (0, 0));
     voters.append("one\ntwo\n")?;
     let end = read_all(&voters.bootstrap())[1].offset + 1;
@@ -211,21 +247,22 @@ fn latest_offset_follows_the_last_record_whatever_comes_after_it() -> TestResult
 fn commands_metrics_and_status_show_the_lag() -> TestResult {
     let voters = voters(1).start()?;
     voters.append("one\ntwo\nthree\n")?;
-    group(&voters, &["reset", GROUP, "--to", "2"])?;
+    let second = read_all(&voters.bootstrap())[1].offset;
+    group(&voters, &["reset", GROUP, "--to", &second.to_string()])?;
     let listed = group(&voters, &["list"])?;
     let words: Vec<&str> = listed.split_whitespace().skip(5).collect();
-    assert_eq!(words, [GROUP, "Empty", "0", "2", "2"]);
+    assert_eq!(words, [GROUP, "Empty", "0", &second.to_string(), "2"]);
     let metrics = scrape(&voters.admin_address(1));
     assert_eq!(metrics["quorate_group_lag{group=\"readers\"}"], 2.0);
     let status = get(&voters.admin_address(1), "/api/status")?.body;
     assert!(
-        status.contains(r#""name":"readers","offset":2,"lag":2"#),
+        status.contains(&format!(r#""name":"readers","offset":{second},"lag":2"#)),
         "{status}"
     );
     assert!(
         group(&voters, &["reset", GROUP, "--to", "99"])
             .unwrap_err()
-            .contains("from 0 to 4")
+            .contains(&format!("from 0 to {}", second + 2))
     );
 
     let member = Member::join(&voters);

@@ -1,9 +1,11 @@
-//! Consumer groups with librdkafka, and their offsets. Other clients: `../interop`.
+//! Consumer groups and committed offsets with librdkafka. The `interop` tests cover other clients.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
+use super::make_leader;
 use crate::common::{
-    TOPIC, TestResult, client_config, commit_offset, committed_offset, s, voters, wait_for,
+    FailureDetection, TOPIC, TestResult, WAIT_LIMIT, client_config, commit_offset,
+    committed_offset, fault_voters, fixed_voter, s, voters, wait_for, watermarks,
 };
 use quorate_raft::ErrorCode;
 use rdkafka::TopicPartitionList;
@@ -13,10 +15,10 @@ use rdkafka::message::Message;
 use rdkafka::types::RDKafkaErrorCode;
 use std::time::{Duration, Instant};
 
-/// Without a coordinator librdkafka closes a consumer after 45 s.
+/// The time limit for closing a consumer. Without a coordinator, librdkafka would need 45 s.
 const CLOSE_LIMIT: Duration = s(20);
 
-/// librdkafka's defaults, but reading from the first record on.
+/// Returns the configuration of a group consumer that starts at the earliest offset.
 fn with_group(bootstrap: &str) -> ClientConfig {
     let mut config = client_config(bootstrap);
     config
@@ -36,22 +38,24 @@ fn consumer_with_a_group_id_reads_its_assigned_partition_and_closes_soon() -> Te
     let voters = voters(3).start()?;
     let bootstrap = voters.bootstrap();
     voters.append("first\nsecond\n")?;
-    let consumer: BaseConsumer = with_group(&bootstrap).create().expect("a consumer");
-    // Without an offset it asks for the one that its group has committed.
+    // No periodic commit may precede the check for a committed offset.
+    let consumer: BaseConsumer = with_group(&bootstrap)
+        .set("auto.commit.interval.ms", "600000")
+        .create()
+        .expect("a consumer");
+    // Without an explicit offset, the consumer fetches its group's committed offset.
     let mut partitions = TopicPartitionList::new();
     partitions.add_partition(TOPIC, 0);
     consumer.assign(&partitions).expect("an assignment");
     for expected in [b"first".as_slice(), b"second"] {
-        let message = wait_for("a record", s(30), || {
-            consumer.poll(Duration::from_millis(100))
-        });
+        let message = wait_for("a record", || consumer.poll(Duration::from_millis(100)));
         let message = message.expect("no error");
         assert_eq!(message.payload(), Some(expected));
     }
-    let committed = consumer.committed(s(20)).expect("an answer");
+    let committed = consumer.committed(WAIT_LIMIT).expect("an answer");
     let offset = committed.elements()[0].offset();
     assert_eq!(offset, rdkafka::Offset::Invalid, "no offset is committed");
-    // librdkafka waits for lists of partitions that live longer than their consumer.
+    // Closing a consumer blocks while any of its partition lists still exists.
     drop((partitions, committed));
     close(consumer);
     Ok(())
@@ -59,12 +63,10 @@ fn consumer_with_a_group_id_reads_its_assigned_partition_and_closes_soon() -> Te
 
 #[test]
 fn subscription_to_a_log_for_kafkas_nodes_fails_and_the_consumer_closes_soon() -> TestResult {
-    let voters = voters(1).setting("records=kraft").start()?;
+    let voters = fixed_voter().setting("records=kraft").start()?;
     let consumer: BaseConsumer = with_group(&voters.bootstrap()).create().unwrap();
     consumer.subscribe(&[TOPIC]).expect("a subscription");
-    let polled = wait_for("an error", s(30), || {
-        consumer.poll(Duration::from_millis(100))
-    });
+    let polled = wait_for("an error", || consumer.poll(Duration::from_millis(100)));
     let error = polled.map(|message| message.offset()).unwrap_err();
     assert_eq!(
         error.rdkafka_error_code(),
@@ -92,23 +94,36 @@ fn poll(consumer: &BaseConsumer) -> Option<String> {
 
 #[test]
 fn second_member_waits_and_continues_at_the_committed_offset_under_the_next_leader() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     voters.append("first\n")?;
+    let epoch = voters.leader()?.leader_epoch;
     let first = member(&voters.bootstrap());
-    assert_eq!(wait_for("a record", s(30), || poll(&first)), "first");
-    first.commit_consumer_state(CommitMode::Sync)?;
+    let commit = || {
+        wait_for("a commit", || {
+            let result = first.commit_consumer_state(CommitMode::Sync);
+            if let Err(error) = &result {
+                assert!(
+                    voters.leader_after(epoch).is_ok(),
+                    "without an election: {error}"
+                );
+            }
+            result.ok()
+        });
+    };
+    assert_eq!(wait_for("a record", || poll(&first)), "first");
+    commit();
     let second = member(&voters.bootstrap());
-    wait_for("two members", s(30), || {
+    wait_for("two members", || {
         assert_eq!((poll(&first), poll(&second)), (None, None));
         let list = first.fetch_group_list(Some("readers"), s(5)).ok()?;
         let group = list.groups().first()?;
         (group.state() == "Stable" && group.members().len() == 2).then_some(())
     });
     voters.append("second\n")?;
-    assert_eq!(wait_for("a record", s(30), || poll(&first)), "second");
-    first.commit_consumer_state(CommitMode::Sync)?;
+    assert_eq!(wait_for("a record", || poll(&first)), "second");
+    commit();
     assert_eq!(poll(&second), None);
-    let (_, end) = first.fetch_watermarks(TOPIC, 0, s(20))?;
+    let (_, end) = watermarks(&voters);
     assert_eq!(
         committed_offset(&voters, "readers"),
         Some(end),
@@ -118,15 +133,15 @@ fn second_member_waits_and_continues_at_the_committed_offset_under_the_next_lead
     close(first);
     voters.kill(voters.leader()?.leader_id)?;
     voters.append("third\n")?;
-    assert_eq!(wait_for("a record", s(60), || poll(&second)), "third");
+    assert_eq!(wait_for("a record", || poll(&second)), "third");
     Ok(())
 }
 
 #[test]
 fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     for id in 1..=3 {
-        wait_for("a commit", s(30), || {
+        wait_for("a commit", || {
             let port = voters.port(voters.try_leader()?.leader_id);
             commit_offset(port, "g", id.into()).is_none().then_some(())
         });
@@ -143,7 +158,7 @@ fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestRe
 
 #[test]
 fn commit_without_a_majority_is_not_acknowledged_and_is_undone_with_its_record() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let old = voters.leader()?;
     let (port, others) = (voters.port(old.leader_id), voters.others(old.leader_id));
     assert_eq!(commit_offset(port, "g", 1), ErrorCode::NONE);
@@ -157,20 +172,17 @@ fn commit_without_a_majority_is_not_acknowledged_and_is_undone_with_its_record()
     others.iter().try_for_each(|id| voters.start(*id))?;
     voters.leader_after(old.leader_epoch)?;
     voters.start(old.leader_id)?;
-    wait_for("the old leader to lead", s(60), || {
-        crate::common::run(voters.transfer(old.leader_id), "", s(30));
-        (voters.try_leader()?.leader_id == old.leader_id).then_some(())
-    });
+    make_leader(&voters, old.leader_id);
     assert_eq!(committed_offset(&voters, "g"), Some(1));
     Ok(())
 }
 
-/// librdkafka 2.2 and later asks for all topics with bytes after the end of its request.
+/// librdkafka 2.2 and later adds trailing bytes to a Metadata request for all topics.
 #[test]
 fn client_that_lists_all_topics_is_answered() -> TestResult {
     let voters = voters(1).start()?;
     let consumer: BaseConsumer = client_config(&voters.bootstrap()).create().unwrap();
-    let metadata = consumer.fetch_metadata(None, s(20)).expect("metadata");
+    let metadata = consumer.fetch_metadata(None, WAIT_LIMIT).expect("metadata");
     let topics: Vec<&str> = metadata.topics().iter().map(|topic| topic.name()).collect();
     assert_eq!(topics, [TOPIC]);
     Ok(())

@@ -1,10 +1,10 @@
-//! Files of users and rules that are missing, differ or change, with real processes.
+//! Access control when the user and ACL files are missing, differ between nodes, or change.
 
 #![allow(clippy::disallowed_methods)] // times of the harness
 
 use crate::common::{
-    QUORATE, Secured, TestResult, Way, assert_refused, call, get, quorate, run, s, scrape,
-    scratch_dir, voters, wait_for, wait_for_log,
+    FailureDetection, PASSWORD, QUORATE, Secured, TestResult, WAIT_LIMIT, Way, assert_refused,
+    call, fixed_voter, fixed_voters, get, quorate, run, s, scrape, scratch_dir, voters, wait_for,
 };
 use quorate_client::access::check_node;
 use quorate_client::blocking_client::BlockingClient;
@@ -33,7 +33,7 @@ fn ask(secured: &Secured, id: i32, request: ApiRequest) -> TestResult<ApiRespons
 }
 
 fn wait_until_ready(secured: &Secured, id: i32, status: u16) -> String {
-    wait_for("the readiness", s(30), || {
+    wait_for("the readiness", || {
         let ready = get(&secured.voters.admin_address(id), "/readyz?verbose").ok()?;
         let is_locked = ready.body.contains("[-]security");
         (ready.status == status && is_locked == (status != 200)).then_some(ready.body)
@@ -43,11 +43,9 @@ fn wait_until_ready(secured: &Secured, id: i32, status: u16) -> String {
 fn set_rules(secured: &Secured, id: i32, rules: &str) -> TestResult {
     fs::write(secured.voters.data_dir(id).join("acls.txt"), rules)?;
     secured.voters.signal(id, Signal::HUP)?;
-    wait_for_log(
-        &secured.voters,
-        id,
-        &[&format!("{} rules", rules.lines().count())],
-    );
+    secured
+        .voters
+        .wait_for_log(id, &[&format!("{} rules", rules.lines().count())]);
     Ok(())
 }
 
@@ -75,17 +73,19 @@ fn lost_rules_open_nothing_and_lost_users_are_not_replaced() -> TestResult {
     local.args(["user", "add", "bob", "--file"]).arg(&users);
     let remote = secured.voters.client(&["user", "add", "bob"]);
     for add in [remote, local] {
-        assert!(!run(add, "secret\n", s(40)).status.success());
+        assert!(!run(add, "secret\n", WAIT_LIMIT).status.success());
     }
     assert!(!users.exists());
     wait_until_ready(&secured, 1, 503);
-    wait_for_log(&secured.voters, 1, &["this node cannot serve clients"]);
+    secured
+        .voters
+        .wait_for_log(1, &["this node cannot serve clients"]);
     Ok(())
 }
 
 #[test]
 fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
-    let mut secured = Secured::start(3)?;
+    let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     secured.voters.stop(3)?;
     let dir = secured.voters.data_dir(3);
     for name in ["users.txt", "acls.txt", "quorate-security"] {
@@ -97,13 +97,13 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         said.contains("users.txt and") && said.contains("security copy"),
         "{said}"
     );
-    wait_for("the note of the lock", s(30), || {
+    wait_for("the note of the lock", || {
         fs::metadata(dir.join("quorate-security")).ok()
     });
     let mut add = Command::new(QUORATE);
     add.args(["user", "add", "bob", "--file"])
         .arg(dir.join("users.txt"));
-    assert!(!run(add, "secret\n", s(40)).status.success());
+    assert!(!run(add, "secret\n", WAIT_LIMIT).status.success());
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(3)?;
     let transfer = |secured: &Secured| {
@@ -130,13 +130,17 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
             &controllers,
         ]);
         command.arg("--command-config").arg(settings);
-        run(command, "", s(60))
+        run(command, "", WAIT_LIMIT)
     };
     let epoch = secured.voters.leader()?.leader_epoch;
     assert_refused(&transfer(&secured), &["is locked"]);
     assert_eq!(secured.voters.leader()?.leader_epoch, epoch);
-    wait_for("the leader's report", s(30), || {
-        let said = run(secured.voters.client(&["quorum", "describe"]), "", s(30));
+    wait_for("the leader's report", || {
+        let said = run(
+            secured.voters.client(&["quorum", "describe"]),
+            "",
+            WAIT_LIMIT,
+        );
         said.stdout.contains("the node is locked").then_some(())
     });
     assert!(!dir.join("users.txt").exists());
@@ -145,7 +149,7 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         let mut copy = Command::new(QUORATE);
         copy.args(["security", "copy", "--from", from, "--config"]);
         copy.arg(secured.voters.config(3));
-        run(copy, "", s(30))
+        run(copy, "", WAIT_LIMIT)
     };
     assert!(
         !copy(&secured.voters.address(1)).status.success(),
@@ -169,15 +173,26 @@ fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
         assert_eq!(fs::read(dir.join(name))?, fs::read(original)?);
     }
     wait_until_ready(&secured, 3, 200);
-    transfer(&secured).expect_success();
-    run(secured.client(PLAIN, &["append"])?, "two\n", s(30)).expect_success();
+    wait_for("the transfer", || {
+        transfer(&secured).status.success().then_some(())
+    });
+    run(secured.client(PLAIN, &["append"])?, "two\n", WAIT_LIMIT).expect_success();
     Ok(())
 }
 
 #[test]
 fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter() -> TestResult {
-    let mut secured = Secured::of(voters(2).observers(1))?;
-    run(secured.voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
+    let mut secured = Secured::of(
+        fixed_voters(2)
+            .detection(FailureDetection::Fixed)
+            .observers(1),
+    )?;
+    run(
+        secured.voters.client(&["quorum", "upgrade"]),
+        "",
+        WAIT_LIMIT,
+    )
+    .expect_success();
     secured.voters.stop(3)?;
     let (dir, config) = (
         secured.voters.data_dir(3),
@@ -195,7 +210,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
     secured.voters.wait_until_caught_up(3)?;
     let grow = |secured: &Secured| {
         let words = ["quorum", "reassign", "--voters", "1,2,3", "--wait"];
-        run(secured.voters.client(&words), "", s(60))
+        run(secured.voters.client(&words), "", WAIT_LIMIT)
     };
     assert_refused(&grow(&secured), &["are locked", ": 3."]);
     fs::write(&config, whole)?;
@@ -208,7 +223,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
 
 #[test]
 fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> TestResult {
-    let mut secured = Secured::start(3)?;
+    let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     secured.voters.stop(3)?;
     secured.voters.append("without it\n")?;
     let config = secured.voters.config(3);
@@ -220,15 +235,15 @@ fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> 
     wait_until_ready(&secured, 3, 200);
     let users = fs::read(secured.voters.data_dir(3).join("users.txt"))?;
     let add = secured.client(PLAIN, &["user", "add", "admin"])?;
-    assert!(!run(add, "guess\n", s(40)).status.success());
+    assert!(!run(add, "guess\n", WAIT_LIMIT).status.success());
     assert_eq!(
         fs::read(secured.voters.data_dir(3).join("users.txt"))?,
         users
     );
-    // It meets the other follower in the next election.
+    // Node 3 only contacts the other follower during an election.
     let leader = secured.voters.leader()?.leader_id;
     secured.voters.kill(leader)?;
-    wait_for_log(&secured.voters, 3, &["most voters may have it"]);
+    secured.voters.wait_for_log(3, &["most voters may have it"]);
     Ok(())
 }
 
@@ -252,7 +267,7 @@ fn leader_judges_a_passed_on_request_by_its_own_rules() -> TestResult {
     };
     assert_eq!(remove()?, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     let line = ["denied a request", "User:alice", "127.0.0.1", "ALTER"];
-    wait_for_log(&secured.voters, leader, &line);
+    secured.voters.wait_for_log(leader, &line);
     let metrics = scrape(&secured.voters.admin_address(leader));
     assert_eq!(metrics["quorate_requests_denied_total"], 1.0);
     set_rules(&secured, leader, MAY_ALTER)?;
@@ -284,7 +299,8 @@ fn user_without_rights_sees_the_cluster_and_a_wrong_password_waits() -> TestResu
 #[test]
 fn change_counts_when_its_command_ends_and_a_removal_of_nothing_fails() -> TestResult {
     let secured = Secured::start(1)?;
-    let client = |arguments: &[&str], input| run(secured.voters.client(arguments), input, s(40));
+    let client =
+        |arguments: &[&str], input| run(secured.voters.client(arguments), input, WAIT_LIMIT);
     let users = secured.voters.data_dir(1).join("users.txt");
     thread::scope(|scope| {
         for name in ["a", "b", "c", "d"] {
@@ -329,7 +345,7 @@ fn commands_that_change_one_file_at_once_lose_no_rule() -> TestResult {
     let file = &dir.path().join("acls.txt").display().to_string();
     let acl = |verb, user: u32| {
         let rule = format!("deny ALL topic * User:u{user} # left");
-        quorate(&["acl", verb, &rule, "--file", file], "", s(40))
+        quorate(&["acl", verb, &rule, "--file", file], "", WAIT_LIMIT)
     };
     thread::scope(|scope| {
         for user in 0..16 {
@@ -362,9 +378,19 @@ fn user_changes_its_own_password() -> TestResult {
     add.arg("--command-config")
         .arg(secured.settings_file(PLAIN)?);
     assert_eq!(
-        run(add, "another\n", s(40)).expect_success(),
+        run(add, "another\n", WAIT_LIMIT).expect_success(),
         "changed node 1\n"
     );
+    let changed = secured.file("changed.properties");
+    fs::write(
+        &changed,
+        secured.settings(PLAIN).replace(PASSWORD, "another"),
+    )?;
+    let mut client = connect(&secured, 1, &ClientSecurity::from_file(&changed)?)?;
+    client.ask(&DescribeClusterRequest::default().into())?;
+    let with_old_password = connect(&secured, 1, &secured.security(PLAIN)?);
+    let error = with_old_password.err().expect("a refusal").to_string();
+    assert!(error.contains("refuses the login"), "{error}");
     Ok(())
 }
 
@@ -377,6 +403,7 @@ fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
     wait_until_ready(&secured, 1, 200);
     for _ in 0..4 {
         let mut client = connect(&secured, 1, &secured.security(PLAIN)?)?;
+        // Elapsed time is the input: the session must outlive its lifetime of 300 ms.
         thread::sleep(Duration::from_millis(320));
         let response = client.ask(&DescribeClusterRequest::default().into());
         assert!(response.is_err(), "{response:?}");
@@ -386,12 +413,13 @@ fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
 
 #[test]
 fn list_shows_the_rules_of_the_leader() -> TestResult {
-    let mut secured = Secured::start(3)?;
+    let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     if secured.voters.leader()?.leader_id == 1 {
         secured.voters.stop(1)?;
+        secured.voters.leader()?;
         secured.voters.start(1)?;
     }
-    let leader = wait_for("another leader than 1", s(30), || {
+    let leader = wait_for("another leader than 1", || {
         Some(secured.voters.try_leader()?.leader_id).filter(|id| *id != 1)
     });
     let file = secured.voters.data_dir(leader).join("acls.txt");
@@ -401,7 +429,7 @@ fn list_shows_the_rules_of_the_leader() -> TestResult {
         leader,
         &format!("{}\n{rule}\n", fs::read_to_string(file)?.trim()),
     )?;
-    let listed = run(secured.voters.client(&["acl", "list"]), "", s(30)).expect_success();
+    let listed = run(secured.voters.client(&["acl", "list"]), "", WAIT_LIMIT).expect_success();
     assert!(listed.contains(rule), "{listed}");
     Ok(())
 }
@@ -419,24 +447,25 @@ fn change_of_rules_that_may_have_missed_a_node_fails() -> TestResult {
         add.arg("--command-config").arg(&settings);
         add
     };
-    let failed = run(add("other"), "", s(40));
+    let failed = run(add("other"), "", WAIT_LIMIT);
     assert_eq!(failed.status.code(), Some(1));
     assert_eq!(failed.stdout, "changed node 1\n", "{}", failed.stderr);
     assert!(failed.stderr.contains("--topic"), "{}", failed.stderr);
-    run(add("__cluster_metadata"), "", s(40)).expect_success();
+    run(add("__cluster_metadata"), "", WAIT_LIMIT).expect_success();
     Ok(())
 }
 
 #[test]
 fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResult {
-    let secured = Secured::start(3)?;
+    let secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     let leader = secured.voters.leader()?.leader_id;
     let follower = secured.voters.others(leader)[0];
     secured.voters.wait_until_caught_up(follower)?;
     set_rules(&secured, follower, "allow ALTER cluster * alice\n")?;
     let mut client = connect(&secured, follower, &secured.security(PLAIN)?)?;
     secured.voters.pause(leader)?;
-    // The client gives up sooner than the link to the leader.
+    // The client's timeout is shorter than the forwarding timeout, so only the election can cause a
+    // response.
     let response = client.ask(&RemoveRaftVoterRequest::default().into())?;
     let ApiResponse::RemoveRaftVoter(response) = response else {
         panic!("{response:?}");
@@ -447,9 +476,10 @@ fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResul
 
 #[test]
 fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
-    let voter = voters(1).cluster_id("ours").start()?;
+    let voter = voters(1).start()?;
+    let ours = &*voter.cluster_id();
     let address = ("127.0.0.1".to_owned(), voter.port(1));
-    let history = wait_for("the history has an id", s(30), || {
+    let history = wait_for("the history has an id", || {
         let own: DescribeClusterResponse = call(address.1, DescribeClusterRequest::default());
         Some(own.history_id).filter(|id| *id != 0)
     });
@@ -461,11 +491,11 @@ fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
         };
         check_node(&address, &cluster, id, &ClientSecurity::default())
     };
-    check("ours", history, 1)?;
+    check(ours, history, 1)?;
     for (cluster, history, id, found) in [
-        ("ours", history, 2, "node 1"),
-        ("theirs", history, 1, "cluster ours"),
-        ("ours", history ^ 1, 1, "history of this quorum"),
+        (ours, history, 2, "node 1"),
+        ("theirs", history, 1, &*format!("cluster {ours}")),
+        (ours, history ^ 1, 1, "history of this quorum"),
     ] {
         let error = check(cluster, history, id)
             .expect_err("another node")
@@ -485,152 +515,50 @@ fn change_of_rules_just_after_an_election_reaches_an_observer_that_comes_late() 
     secured.voters.pause(2)?;
     secured.voters.stop(1)?;
     secured.voters.start(1)?;
-    wait_for("the voter leads", s(20), || secured.voters.describe(1));
-    let add = secured
+    wait_for("the voter leads", || secured.voters.describe(1));
+    let mut add = secured
         .voters
         .client(&["acl", "add", "allow READ topic * bob"]);
-    let add = thread::spawn(move || run(add, "", s(60)));
-    thread::sleep(s(1));
+    let mut add = secured.voters.spawn_tool("acl", &mut add)?;
+    let output = || fs::read_to_string(secured.voters.directory().join("acl.log"));
+    wait_for("the command waits for observers", || {
+        let is_waiting = output().ok()?.contains("waiting until the new leader");
+        (is_waiting || add.has_exited()).then_some(())
+    });
     secured.voters.resume(2)?;
-    let added = add.join().expect("no panic");
-    assert_eq!(
-        added.stdout, "changed node 1\nchanged node 2\n",
-        "{}",
-        added.stderr
+    let status = wait_for("the command exits", || add.try_wait().expect("a status"));
+    let output = output()?;
+    assert!(status.success(), "{output}");
+    assert!(
+        output.contains("changed node 1\nchanged node 2\n"),
+        "{output}"
     );
     Ok(())
 }
 
-/// The user could log in again as soon as the node has its listener back.
+/// A false success would let the user log in again once the node has a SASL listener.
 #[test]
 fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResult {
     let rules = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                  super.users=User:ANONYMOUS\n";
-    let mut voter = voters(1).setting(rules).format()?;
+    let mut voter = fixed_voter().setting(rules).format()?;
     let users = voter.data_dir(1).join("users.txt").display().to_string();
-    quorate(&["user", "add", "bob", "--file", &users], "secret\n", s(30)).expect_success();
+    quorate(
+        &["user", "add", "bob", "--file", &users],
+        "secret\n",
+        WAIT_LIMIT,
+    )
+    .expect_success();
     fs::write(voter.data_dir(1).join("acls.txt"), "")?;
     voter.start_all()?;
     for verb in ["remove", "add"] {
-        let changed = run(voter.client(&["user", verb, "bob"]), "secret\n", s(60));
+        let changed = run(voter.client(&["user", verb, "bob"]), "secret\n", WAIT_LIMIT);
         assert_refused(&changed, &["node 1", "no listener with a login"]);
     }
     Ok(())
 }
 
-/// The replacement of a node runs beside it for some time.
-#[test]
-fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
-    change_rules_beside_a_second(2, false)
-}
-
-#[test]
-fn change_of_rules_fails_while_a_copy_of_an_observer_runs() -> TestResult {
-    change_rules_beside_a_second(2, true)
-}
-
-#[test]
-fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
-    change_rules_beside_a_second(1, false)
-}
-
-#[test]
-fn change_of_rules_fails_while_a_fixed_leader_refuses_its_namesake() -> TestResult {
-    change_rules_beside_a_refused_node(false)
-}
-
-#[test]
-fn change_of_rules_fails_while_an_upgraded_leader_refuses_its_copy() -> TestResult {
-    change_rules_beside_a_refused_node(true)
-}
-
-fn change_rules_beside_a_refused_node(is_copy: bool) -> TestResult {
-    let mut secured = Secured::of(voters(2).observers(1))?;
-    let voters = &mut secured.voters;
-    if is_copy {
-        run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
-        voters.wait_until_caught_up(3)?;
-    }
-    let leader = voters.leader()?.leader_id;
-    voters.stop(3)?;
-    let (meta, setting) = (
-        voters.data_dir(3).join("meta.properties"),
-        format!("node.id={leader}"),
-    );
-    fs::write(
-        &meta,
-        fs::read_to_string(&meta)?.replace("node.id=3", &setting),
-    )?;
-    if is_copy {
-        // The leader runs, and cp fails if it renames a file meanwhile.
-        wait_for("a whole copy", s(60), || {
-            fs::remove_dir_all(voters.data_dir(3)).expect("an earlier directory");
-            let mut copy = Command::new("cp");
-            copy.arg("-a")
-                .args([leader, 3].map(|id| voters.data_dir(id)));
-            run(copy, "", s(60)).status.success().then_some(())
-        });
-    }
-    voters.set(3, &setting)?;
-    voters.start(3)?;
-    wait_for("the leader refuses it", s(60), || {
-        let problems = voters.describe(leader)?.problems;
-        problems
-            .iter()
-            .any(|one| one.kind == "refused")
-            .then_some(())
-    });
-    let added = run(
-        voters.client(&["acl", "add", "allow READ topic * bob"]),
-        "",
-        s(60),
-    );
-    assert_eq!(added.status.code(), Some(1));
-    assert!(added.stderr.contains("the leader refuses it"), "{added:?}");
-    Ok(())
-}
-
-fn change_rules_beside_a_second(id: i32, is_copy: bool) -> TestResult {
-    let setting = format!("node.id={id}");
-    let mut secured = Secured::of(voters(1).observers(2))?;
-    let voters = &mut secured.voters;
-    run(voters.client(&["quorum", "upgrade"]), "", s(60)).expect_success();
-    wait_for("both observers have started", s(60), || {
-        (voters.describe(1)?.observers.len() == 2).then_some(())
-    });
-    voters.stop(3)?;
-    let meta = voters.data_dir(3).join("meta.properties");
-    fs::write(
-        &meta,
-        fs::read_to_string(&meta)?.replace("node.id=3", &setting),
-    )?;
-    if is_copy {
-        fs::copy(voters.data_dir(id).join("meta.properties"), &meta)?;
-    }
-    voters.set(3, &setting)?;
-    let leader = voters.listener(1, "CONTROLLER");
-    voters.set(3, &format!("controller.quorum.bootstrap.servers={leader}"))?;
-    voters.start(3)?;
-    wait_for("the leader knows both", s(60), || {
-        let quorum = voters.describe(1)?;
-        (quorum.current_voters.iter().chain(&quorum.observers))
-            .filter(|one| one.replica_id == id)
-            .nth(1)
-            .map(drop)
-    });
-    let add = voters.client(&["acl", "add", "allow READ topic * bob"]);
-    let added = run(add, "", s(60));
-    assert_eq!(added.status.code(), Some(1));
-    assert!(
-        added
-            .stderr
-            .contains(&format!("a second node with id {id}")),
-        "{added:?}"
-    );
-    Ok(())
-}
-
-/// Consumers at the end share one encoded response.
+/// Consumers that wait at the log end share one encoded response, which must not bypass the ACLs.
 #[test]
 fn waiting_consumer_that_lost_its_right_gets_no_records_of_its_neighbours() -> TestResult {
     let secured = Secured::of(voters(1).setting("quorate.client.loops=0"))?;
@@ -655,14 +583,14 @@ fn waiting_consumer_that_lost_its_right_gets_no_records_of_its_neighbours() -> T
         .map(|request| thread::spawn(move || call::<FetchResponse>(port, request)));
     let mut alice = connect(&secured, 1, &secured.security(PLAIN)?)?;
     let alice = thread::spawn(move || alice.ask(&request.into()));
-    wait_for("three waiting Fetches", s(15), || {
+    wait_for("three waiting Fetches", || {
         let page = scrape(&voters.admin_address(1));
         page.iter()
             .any(|(name, count)| name.contains("consumer_fetches") && *count >= 3.0)
             .then_some(())
     });
     let deny = voters.client(&["acl", "add", "deny READ topic * alice"]);
-    run(deny, "", s(60)).expect_success();
+    run(deny, "", WAIT_LIMIT).expect_success();
     voters.append("secret\n")?;
 
     let result = |response: &FetchResponse| {

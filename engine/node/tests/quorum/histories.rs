@@ -1,20 +1,22 @@
-//! Somebody empties a voter's disk and runs its first command again. No acknowledged record is
-//! lost, and the logs say what has happened.
+//! An operator wipes a voter's disk and repeats its original `format` command. No acknowledged
+//! record is lost, and the nodes log the cause.
 
+use super::run_until_success;
 use crate::common::keys::set_policy;
 use crate::common::{
-    TestResult, assert_refused, format, get, read_all, run, s, server, voter, voters, wait_for,
-    wait_for_log,
+    FailureDetection, TestResult, WAIT_LIMIT, assert_refused, fault_voters, fixed_voter,
+    fixed_voters, format, get, read_all, run, server, wait_for,
 };
-use crate::restoring::upgrade;
 use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::error::Error;
 use std::fs;
 
-/// Three nodes that find each other by their bootstrap servers. None is formatted.
+/// Configures three unformatted nodes that find each other through bootstrap servers.
 pub fn unformatted() -> Result<Voters, Box<dyn Error>> {
-    let mut voters = voters(3).configure()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .configure()?;
     let servers: Vec<_> = voters.ids().map(|id| voters.peer_address(id)).collect();
     let servers = format!("controller.quorum.bootstrap.servers={}", servers.join(","));
     for id in 1..=3 {
@@ -33,9 +35,9 @@ fn lines(count: usize) -> String {
     "kept\n".repeat(count)
 }
 
-/// The id in the file of a node, once it has one.
+/// Waits until a node has stored a history id, and returns that id.
 pub fn stored_history(voters: &Voters, id: i32) -> u64 {
-    wait_for(&format!("node {id} stores a history"), s(30), || {
+    wait_for(&format!("node {id} stores a history"), || {
         let stored = read_history(&FileDisk, &voters.log_dir(id)).ok()?;
         Some(stored.history.id).filter(|id| *id != 0)
     })
@@ -51,7 +53,7 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
     voters.wait_until_caught_up(2)?;
     voters.wait_until_caught_up(3)?;
     let grow = voters.client(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
-    run(grow, "", s(60)).expect_success();
+    run(grow, "", WAIT_LIMIT).expect_success();
     voters.append(&lines(60))?;
     let old = stored_history(&voters, 1);
     assert_eq!([2, 3].map(|id| stored_history(&voters, id)), [old; 2]);
@@ -66,9 +68,9 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
     voters.start(3)?;
     let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
     for id in 1..=3 {
-        wait_for_log(&voters, id, &["another history", &old, &new, "format them"]);
+        voters.wait_for_log(id, &["another history", &old, &new, "format them"]);
     }
-    let problems = wait_for("node 1 gives way to its former peers", s(30), || {
+    let problems = wait_for("node 1 gives way to its former peers", || {
         let ready = get(&voters.admin_address(1), "/readyz?verbose").ok()?;
         (ready.status == 503).then_some(ready.body)
     });
@@ -77,7 +79,7 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
     let records = read_all(&voters.bootstrap());
     assert_eq!(records.len(), 60);
 
-    // As a new node, it gets the old records back.
+    // After joining as a new node, node 1 adopts the original history.
     format_anew(&voters, 1, &[]);
     voters.start(1)?;
     assert_eq!(format!("{:016x}", stored_history(&voters, 1)), old);
@@ -86,11 +88,8 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
 
 #[test]
 fn first_voter_with_a_new_cluster_id_gives_way_and_both_sides_say_why() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     voters.append(&lines(10))?;
-    for id in 1..=3 {
-        stored_history(&voters, id);
-    }
     voters.kill(1)?;
     let servers = format!(
         "controller.quorum.bootstrap.servers={}",
@@ -100,10 +99,10 @@ fn first_voter_with_a_new_cluster_id_gives_way_and_both_sides_say_why() -> TestR
     fs::remove_dir_all(voters.data_dir(1))?;
     format(voters.config(1), &["--standalone"]).expect_success();
     voters.start(1)?;
-    wait_for_log(&voters, 1, &["Resigned", "count this node among them"]);
-    wait_for_log(&voters, 1, &["refused: node", "another cluster"]);
+    voters.wait_for_log(1, &["Resigned", "count this node among them"]);
+    voters.wait_for_log(1, &["refused: node", "another cluster"]);
     assert_eq!(get(&voters.admin_address(1), "/readyz")?.status, 503);
-    wait_for("an intact voter names node 1", s(30), || {
+    wait_for("an intact voter names node 1", || {
         let logs = voters.log(2) + &voters.log(3);
         logs.contains("refused: node 1").then_some(())
     });
@@ -125,7 +124,7 @@ fn emptied_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
     let [emptied, lagging] = voters.others(leader)[..] else {
         unreachable!("three voters")
     };
-    wait_for("the lagging voter knows both others", s(30), || {
+    wait_for("the lagging voter knows both others", || {
         let known = fs::read_to_string(voters.log_dir(lagging).join("quorate-voters")).ok()?;
         (known.matches("\"start\"").count() == 2).then_some(())
     });
@@ -135,12 +134,12 @@ fn emptied_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
     format_anew(&voters, emptied, &first_command);
     voters.start(emptied)?;
     voters.start(lagging)?;
-    wait_for_log(&voters, lagging, &["was emptied", "Start all other voters"]);
+    voters.wait_for_log(lagging, &["was emptied", "Start all other voters"]);
     assert!(voters.try_leader().is_none());
 
     voters.start(leader)?;
     assert_eq!(read_all(&voters.bootstrap()).len(), 60);
-    // It takes the old directory's place, and then counts again.
+    // The new directory replaces the old one, and then counts towards the majority.
     voters.wait_until_caught_up(emptied)?;
     voters.kill(lagging)?;
     Ok(voters.append("after\n")?)
@@ -148,12 +147,15 @@ fn emptied_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
 
 #[test]
 fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let history = stored_history(&voters, 2);
     voters.stop(2)?;
     let file = voters.log_dir(2).join("quorate-history");
     fs::write(&file, "1 damaged\n")?;
-    assert_refused(&server(voters.config(2)), &["quorate-history", "Remove"]);
+    assert_refused(
+        &run(voters.node_command(2), "", WAIT_LIMIT),
+        &["quorate-history", "Remove"],
+    );
     fs::remove_file(file)?;
     voters.restart(2)?;
     assert_eq!(stored_history(&voters, 2), history);
@@ -162,12 +164,12 @@ fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
 
 #[test]
 fn snapshot_of_another_history_stops_the_start_and_an_own_one_names_the_history() -> TestResult {
-    let [mut own, mut other] = [voter().start()?, voter().start()?];
+    let [mut own, mut other] = [fixed_voter().start()?, fixed_voter().start()?];
     let snapshots = [&own, &other].map(|one| {
-        upgrade(one);
+        run_until_success(one, &["quorum", "upgrade"]);
         set_policy(one, &["cleanup.policy=compact", "delete.retention.ms=0"]).expect_success();
-        wait_for("a snapshot", s(60), || {
-            run(one.client(&["append", "--key", "k"]), "v\n", s(30)).expect_success();
+        wait_for("a snapshot", || {
+            run(one.client(&["append", "--key", "k"]), "v\n", WAIT_LIMIT).expect_success();
             let names = one.log_dir(1).read_dir().ok()?.flatten();
             names
                 .map(|entry| entry.path())

@@ -1,18 +1,15 @@
-//! Bytes that mean harm, over real sockets, to a real quorum: they cost their sender the connection
-//! and nobody else anything.
+//! Sends malformed requests to a running quorum. They may close the sender's connection, but must
+//! not affect anything else.
 //!
-//! What each request and version withstands in detail, ten thousand damaged frames each among
-//! others, is tested without sockets (`engine/sim/fuzz/targets/tests`,
-//! `net/wire/src/tests/hostile.rs`).
+//! `engine/sim/fuzz/targets/tests` and `net/wire/src/tests/hostile.rs` test each request and
+//! version more thoroughly, without sockets.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::stranger::{Chance, Stranger, decode_answer, frame, framed, resident_bytes};
-use common::{PROBE_VALUE, RawClient, TOPIC, TestResult, batch, s, voters, wait_for};
+use crate::common::stranger::{Chance, Stranger, decode_answer, frame, framed, resident_bytes};
+use crate::common::{
+    FailureDetection, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, voters, wait_for,
+};
 use quorate_raft::Epoch;
-use quorate_testbed::{CLUSTER_ID, Voters};
+use quorate_testbed::Voters;
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{
     ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid, begin_quorum_epoch as begin,
@@ -22,30 +19,31 @@ use quorate_wire::{
 const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 const KINDS: [ListenerKind; 2] = [ListenerKind::Client, ListenerKind::Controller];
 
-/// What a thousand small frames may add to a node's memory.
+/// The maximum growth of a node's resident memory during a test, in bytes.
 const GROWTH_MAX: u64 = 50 << 20;
 
-/// A quorum, and what must still be true of it at the end.
-struct Besieged {
+/// A quorum with its initial leader, epoch and memory usage, for comparison at the end of a test.
+struct TestedQuorum {
     voters: Voters,
     leader: i32,
     epoch: Epoch,
     resident: Vec<u64>,
 }
 
-impl Besieged {
+impl TestedQuorum {
     fn start(count: u16) -> TestResult<Self> {
-        let voters = voters(count).start()?;
+        // A request that stalls the leader must show up as an election.
+        let voters = voters(count).detection(FailureDetection::Fixed).start()?;
         let leader = voters.leader()?;
-        let mut besieged = Self {
+        let mut quorum = Self {
             voters,
             leader: leader.leader_id,
             epoch: leader.leader_epoch,
             resident: Vec::new(),
         };
-        besieged.append_one();
-        besieged.resident = besieged.resident();
-        Ok(besieged)
+        quorum.append_one();
+        quorum.resident = quorum.resident();
+        Ok(quorum)
     }
 
     fn resident(&self) -> Vec<u64> {
@@ -55,7 +53,7 @@ impl Besieged {
             .collect()
     }
 
-    /// The leader's listener of this kind.
+    /// Returns the address of the leader's listener of this kind.
     fn address(&self, kind: ListenerKind) -> String {
         match kind {
             ListenerKind::Client => self.voters.address(self.leader),
@@ -66,17 +64,16 @@ impl Besieged {
     fn append_one(&self) {
         let address = self.address(ListenerKind::Client);
         let mut client = RawClient::connect(&address).expect("a node");
-        // A disk that is busy with something else may let an append run out of time.
-        wait_for("an append is acknowledged", s(30), || {
+        // An append can time out on a busy disk.
+        wait_for("an append is acknowledged", || {
             let produced = client.produce(&batch(PROBE_VALUE)).ok()?;
             (produced.error == 0).then_some(())
         });
     }
 
-    /// # Panics
-    /// Unless all nodes run, in little more memory, under the same leader in the same epoch, and
-    /// take appends.
-    fn assert_unmoved(&mut self) -> TestResult {
+    /// Asserts that all nodes still run with bounded memory, and that the same leader commits in
+    /// the same epoch.
+    fn assert_unaffected(&mut self) -> TestResult {
         let now = self.voters.leader()?;
         let of_before = (self.leader, self.epoch);
         assert_eq!(
@@ -98,7 +95,7 @@ impl Besieged {
     }
 }
 
-/// Every API and version of a kind of listener.
+/// Returns every API key and version that this kind of listener supports.
 fn all_versions(kind: ListenerKind) -> impl Iterator<Item = (i16, i16)> {
     kind.apis()
         .iter()
@@ -108,10 +105,10 @@ fn all_versions(kind: ListenerKind) -> impl Iterator<Item = (i16, i16)> {
 #[test]
 fn damaged_frames_of_every_request_move_nothing() -> TestResult {
     const FRAMES_EACH: usize = 60;
-    let mut besieged = Besieged::start(3)?;
+    let mut quorum = TestedQuorum::start(3)?;
     let mut chance = Chance(1);
     for kind in KINDS {
-        let address = besieged.address(kind);
+        let address = quorum.address(kind);
         for (api, version) in all_versions(kind) {
             let mut stranger = Stranger::connect(&address);
             for number in 0..FRAMES_EACH {
@@ -122,7 +119,7 @@ fn damaged_frames_of_every_request_move_nothing() -> TestResult {
                 let mut bytes = frame(api, version, &body);
                 chance.damage(&mut bytes);
                 stranger.send(&bytes);
-                // Most end the connection. What follows on it is then nobody's.
+                // Most frames close the connection, after which the node ignores further frames.
                 if number % 10 == 9 {
                     stranger = Stranger::connect(&address);
                 }
@@ -133,14 +130,14 @@ fn damaged_frames_of_every_request_move_nothing() -> TestResult {
             Stranger::connect(&address).send(&noise);
         }
     }
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }
 
-/// KAFKA-2878: a small frame that announces billions of elements took gigabytes.
+/// In KAFKA-2878, a small frame that announced billions of elements allocated gigabytes.
 #[test]
 fn announced_counts_reserve_nothing() -> TestResult {
     const CONNECTIONS: usize = 900;
-    let mut besieged = Besieged::start(1)?;
+    let mut quorum = TestedQuorum::start(1)?;
     let counts: [&[u8]; 7] = [
         &[0xff, 0xff, 0xff, 0xfe],
         &[0xff, 0xff, 0xff, 0xff],
@@ -151,12 +148,12 @@ fn announced_counts_reserve_nothing() -> TestResult {
         &[0xff; 10],
     ];
     for kind in KINDS {
-        let address = besieged.address(kind);
+        let address = quorum.address(kind);
         let versions: Vec<(i16, i16)> = all_versions(kind).collect();
         let mut open: Vec<Stranger> = Vec::new();
         for number in 0..CONNECTIONS {
             let (api, version) = versions[number % versions.len()];
-            // The count stands at every place of a frame of a hundred bytes, in turn.
+            // The count moves through the positions of the request body.
             let count = counts[number % counts.len()];
             let mut body = vec![0; 80];
             let at = (number / 7) % 70;
@@ -165,14 +162,14 @@ fn announced_counts_reserve_nothing() -> TestResult {
             stranger.send(&frame(api, version, &body));
             open.push(stranger);
         }
-        besieged.assert_unmoved()?;
+        quorum.assert_unaffected()?;
     }
     Ok(())
 }
 
 #[test]
 fn wrong_lengths_end_the_connection() -> TestResult {
-    let mut besieged = Besieged::start(1)?;
+    let mut quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
         let lengths = [
             -1,
@@ -182,71 +179,71 @@ fn wrong_lengths_end_the_connection() -> TestResult {
             512 * 1024 * 1024,
         ];
         for length in lengths {
-            let mut stranger = Stranger::connect(&besieged.address(kind));
+            let mut stranger = Stranger::connect(&quorum.address(kind));
             stranger.send(&length.to_be_bytes());
             assert!(stranger.is_ended(), "length {length}");
         }
         // Only a Produce above the limit gets a response.
-        let mut stranger = Stranger::connect(&besieged.address(kind));
+        let mut stranger = Stranger::connect(&quorum.address(kind));
         stranger.send(&[0, 0x90, 0, 1, 0, 18]);
         assert!(stranger.is_ended(), "one byte above the limit");
-        // A question is short; one that announces a megabyte is not listened to.
-        let mut stranger = Stranger::connect(&besieged.address(kind));
+        // ApiVersions requests are short, so the node rejects one that announces a megabyte.
+        let mut stranger = Stranger::connect(&quorum.address(kind));
         stranger.send(&[0, 0x10, 0, 0, 0, 18, 0, 3]);
         assert!(stranger.is_ended(), "a question of a megabyte");
     }
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }
 
 #[test]
 fn unknown_requests_and_versions_end_the_connection() -> TestResult {
-    let mut besieged = Besieged::start(1)?;
+    let mut quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
         let served = kind.apis();
         let unknown = (-2..120).chain([i16::MIN, i16::MAX]);
         for api in unknown.filter(|code| served.iter().all(|(api, _)| api.code() != *code)) {
-            let mut stranger = Stranger::connect(&besieged.address(kind));
-            // Version 0 of this one gets an empty list, although the table lacks it.
+            let mut stranger = Stranger::connect(&quorum.address(kind));
+            // DescribeClientQuotas v0 gets an empty response, although it is not advertised.
             let version = i16::from(api == quorate_wire::DESCRIBE_CLIENT_QUOTAS);
             stranger.send(&frame(api, version, &[0; 20]));
             assert!(stranger.is_ended(), "{kind:?} took API {api}");
         }
         for (api, versions) in served.iter().filter(|(api, _)| *api != ApiKey::ApiVersions) {
             for version in [versions.start() - 1, versions.end() + 1, i16::MIN, i16::MAX] {
-                let mut stranger = Stranger::connect(&besieged.address(kind));
+                let mut stranger = Stranger::connect(&quorum.address(kind));
                 stranger.send(&frame(api.code(), version, &[0; 20]));
                 assert!(stranger.is_ended(), "{kind:?} took {api} {version}");
             }
         }
     }
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }
 
-/// A node of another kind crashed after 30 hours: the length of a client id was not checked.
+/// Another implementation crashed because it did not validate the length of a client id.
 #[test]
 fn client_ids_are_checked() -> TestResult {
-    let mut besieged = Besieged::start(1)?;
+    let mut quorum = TestedQuorum::start(1)?;
     let header = |client_id: &[u8]| {
         let head = [0, 18, 0, 0, 0, 0, 0, 7];
         framed(&[&head[..], client_id].concat())
     };
     for kind in KINDS {
-        let address = besieged.address(kind);
-        let mut well_meant = Stranger::connect(&address);
+        let address = quorum.address(kind);
+        let mut client = Stranger::connect(&address);
         for good in [
             &[0xff, 0xff][..],
             &[0, 0],
             &[0, 1, b'x'],
             &[0, 2, 0xc3, 0x28],
         ] {
-            well_meant.send(&header(good));
-            assert!(well_meant.receive().is_ok(), "{good:?}");
+            client.send(&header(good));
+            assert!(client.receive().is_ok(), "{good:?}");
         }
         // Null in a flexible header: tags follow, then two empty compact strings and tags.
         let head = [0, 18, 0, 3, 0, 0, 0, 7, 0xff, 0xff, 0, 1, 1, 0];
-        well_meant.send(&framed(&head));
+        client.send(&framed(&head));
         assert!(
-            well_meant.receive().is_ok(),
+            client.receive().is_ok(),
             "a null client id in a flexible header"
         );
         let bad: [&[u8]; 4] = [
@@ -264,14 +261,14 @@ fn client_ids_are_checked() -> TestResult {
         cut.send(&framed(&[0, 18, 0, 0, 0, 0]));
         assert!(cut.is_ended(), "a frame that ends in its correlation id");
     }
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }
 
 #[test]
 fn every_client_learns_which_versions_there_are() -> TestResult {
-    let besieged = Besieged::start(1)?;
+    let quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
-        let mut client = Stranger::connect(&besieged.address(kind));
+        let mut client = Stranger::connect(&quorum.address(kind));
         for version in 0..=5 {
             let request = ApiRequest::ApiVersions(ApiVersionsRequest {
                 client_software_name: "test".to_owned(),
@@ -285,7 +282,7 @@ fn every_client_learns_which_versions_there_are() -> TestResult {
             assert_eq!(answer.error_code.0, 0, "version {version}");
             assert_eq!(answer.api_keys.len(), kind.apis().len());
         }
-        // The same connection goes on: the response is in version 0, whatever was asked.
+        // An unsupported version gets a v0 response, and the connection stays open.
         for version in [6, 99, -1, i16::MAX, i16::MIN] {
             client.send(&frame(ApiKey::ApiVersions.code(), version, &[1, 1, 0]));
             let answer = client.receive().expect("an answer");
@@ -305,15 +302,16 @@ fn every_client_learns_which_versions_there_are() -> TestResult {
 
 #[test]
 fn client_with_another_cluster_or_node_id_gets_an_error() -> TestResult {
-    let besieged = Besieged::start(1)?;
-    let node = besieged.leader;
-    let mut client = Stranger::connect(&besieged.address(ListenerKind::Client));
+    let quorum = TestedQuorum::start(1)?;
+    let node = quorum.leader;
+    let ours = &*quorum.voters.cluster_id();
+    let mut client = Stranger::connect(&quorum.address(ListenerKind::Client));
     for (cluster_id, node_id, error) in [
         (None, -1, 0),
-        (Some(CLUSTER_ID), node, 0),
+        (Some(ours), node, 0),
         (Some("another"), node, 129),
-        (Some(CLUSTER_ID), node + 1, 129),
-        (Some(CLUSTER_ID), -1, 42),
+        (Some(ours), node + 1, 129),
+        (Some(ours), -1, 42),
         (None, node, 42),
     ] {
         let request = ApiRequest::ApiVersions(ApiVersionsRequest {
@@ -330,7 +328,7 @@ fn client_with_another_cluster_or_node_id_gets_an_error() -> TestResult {
     Ok(())
 }
 
-/// A tagged section of these tags and contents.
+/// Encodes a section of tagged fields.
 fn tags(tags: &[(u32, &[u8])]) -> Vec<u8> {
     let mut bytes = Vec::new();
     put_uvarint(&mut bytes, tags.len() as u32);
@@ -352,7 +350,7 @@ fn put_uvarint(out: &mut Vec<u8>, mut value: u32) {
 
 #[test]
 fn unknown_tags_are_passed_over_and_malformed_ones_end_the_connection() -> TestResult {
-    let mut besieged = Besieged::start(1)?;
+    let mut quorum = TestedQuorum::start(1)?;
     let large = vec![7; 60_000];
     let many: Vec<(u32, &[u8])> = (100..1100).map(|tag| (tag, &b"x"[..])).collect();
     let good = [
@@ -384,7 +382,7 @@ fn unknown_tags_are_passed_over_and_malformed_ones_end_the_connection() -> TestR
         )
     };
     for kind in KINDS {
-        let address = besieged.address(kind);
+        let address = quorum.address(kind);
         for place in [&in_header as &dyn Fn(&[u8]) -> Vec<u8>, &in_body, &nested] {
             let mut client = Stranger::connect(&address);
             for tags in &good {
@@ -398,7 +396,7 @@ fn unknown_tags_are_passed_over_and_malformed_ones_end_the_connection() -> TestR
             }
         }
     }
-    // A known tag of the wrong size: Fetch's cluster id (tag 0) is a string, and this is longer.
+    // Tag 0 of Fetch is the cluster id. Here the field is longer than the string that it contains.
     let body = [
         &[0, 0, 0, 0][..],
         &[0; 17],
@@ -406,13 +404,13 @@ fn unknown_tags_are_passed_over_and_malformed_ones_end_the_connection() -> TestR
         &tags(&[(0, &[2, b'x', 9])]),
     ]
     .concat();
-    let mut stranger = Stranger::connect(&besieged.address(ListenerKind::Client));
+    let mut stranger = Stranger::connect(&quorum.address(ListenerKind::Client));
     stranger.send(&frame(1, 15, &body));
     assert!(
         stranger.is_ended(),
         "a tag that is longer than what it holds"
     );
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }
 
 fn fetch_of(topics: Vec<fetch::FetchTopic>) -> ApiRequest {
@@ -437,13 +435,13 @@ fn fetch_topic(name: &str, topic_id: Uuid, partitions: &[i32]) -> fetch::FetchTo
     }
 }
 
-/// A server crashed on a Fetch of two topics: only that of one had been tested.
+/// Another implementation crashed on a Fetch for two topics.
 #[test]
 fn odd_fetches_are_answered_partition_by_partition() -> TestResult {
-    let mut besieged = Besieged::start(1)?;
+    let mut quorum = TestedQuorum::start(1)?;
     let other = Uuid([9; 16]);
     let long = "x".repeat(300);
-    let mut client = Stranger::connect(&besieged.address(ListenerKind::Client));
+    let mut client = Stranger::connect(&quorum.address(ListenerKind::Client));
     let ours = |partitions: &[i32]| fetch_topic(TOPIC, TOPIC_ID, partitions);
     for version in [4, 12, 13, 18] {
         let unknown = if version >= 13 { 100 } else { 3 };
@@ -475,15 +473,15 @@ fn odd_fetches_are_answered_partition_by_partition() -> TestResult {
             assert_eq!(found, codes, "version {version}: {topics:?}");
         }
     }
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }
 
 /// Conformance 135.
 #[test]
 fn odd_questions_about_the_quorum_are_answered_partition_by_partition() -> TestResult {
-    let besieged = Besieged::start(1)?;
+    let quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
-        let mut client = Stranger::connect(&besieged.address(kind));
+        let mut client = Stranger::connect(&quorum.address(kind));
         for (asked, codes) in [
             (vec![], vec![]),
             (vec![(TOPIC, vec![])], vec![]),
@@ -521,8 +519,8 @@ fn odd_questions_about_the_quorum_are_answered_partition_by_partition() -> TestR
 
 #[test]
 fn odd_raft_requests_are_refused_and_change_nothing() -> TestResult {
-    let mut besieged = Besieged::start(3)?;
-    let mut peer = Stranger::connect(&besieged.address(ListenerKind::Controller));
+    let mut quorum = TestedQuorum::start(3)?;
+    let mut peer = Stranger::connect(&quorum.address(ListenerKind::Controller));
     let shapes: [(&[&str], &[i32]); 6] = [
         (&[], &[]),
         (&[TOPIC], &[]),
@@ -581,7 +579,7 @@ fn odd_raft_requests_are_refused_and_change_nothing() -> TestResult {
             "{names:?} {partitions:?}: {answer:?}"
         );
     }
-    // A replica's Fetch: exactly the one partition of the one log.
+    // A replica's Fetch must name exactly the log's single partition.
     let ours = |partitions: &[i32]| fetch_topic(TOPIC, TOPIC_ID, partitions);
     for topics in [
         vec![],
@@ -598,5 +596,5 @@ fn odd_raft_requests_are_refused_and_change_nothing() -> TestResult {
             "{topics:?}: {answer:?}"
         );
     }
-    besieged.assert_unmoved()
+    quorum.assert_unaffected()
 }

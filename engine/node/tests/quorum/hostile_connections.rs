@@ -1,23 +1,24 @@
-//! Connections that mean harm, or nothing: idle ones, slow ones, ones that vanish, ones that do not
-//! read. Others are served as before, memory and descriptors stay bounded. All of it is tried on a
-//! plain listener, then on an encrypted one.
+//! Clients that idle, send slowly, disconnect abruptly or never read must not starve other clients,
+//! and the node's memory and file descriptors must stay bounded. Every test runs against a
+//! plaintext listener and then against a TLS listener.
 //!
-//! "As before" is measured in one run, in turns: while strangers do their worst, and while as many
-//! well-meant clients do the same amount of honest work, since on a small machine any work at all
-//! costs the others time. Compared are the 99th percentiles of the best round of each kind: what
-//! else runs on the machine spoils rounds at random, what strangers can do spoils them all. Rounds
-//! are added, up to a bound, as long as the comparison fails. It counts only with `LATENCY=1`.
-//! Each run checks that all appends beside the strangers succeed.
+//! The fairness tests run a probe that appends continuously. Rounds of misbehaving clients
+//! alternate with baseline rounds of comparable valid work, because on a small machine any work
+//! slows the probe. The best round of each kind is compared: noise spoils random rounds, whereas
+//! unfairness spoils all of them. While the comparison fails, rounds are added up to a limit.
+//!
+//! Every append must succeed, and the probe must commit more than a third as many records as in the
+//! baseline. With `LATENCY=1`, the p99 latencies are compared as well.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 #![allow(unsafe_code)] // a limit of open files, set between fork and exec
 
-use crate::common;
-
-use common::stranger::{Stranger, at_pace, descriptors, frame, processor_time, resident_bytes};
-use common::{
-    Background, Door, PROBE_VALUE, Probe, RawClient, Secured, TOPIC, TestResult, batch, pause, s,
-    scrape, voters, wait_for,
+use crate::common::stranger::{
+    Stranger, at_pace, descriptors, frame, processor_time, resident_bytes,
+};
+use crate::common::{
+    Background, Door, PROBE_VALUE, Probe, RawClient, Secured, TOPIC, TestResult, WAIT_LIMIT, batch,
+    checks_latency, pause, s, scrape, voters, wait_for, wait_within,
 };
 use quorate_testbed::{Voters, VotersBuilder};
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -26,16 +27,17 @@ use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// How much longer than beside honest clients the slowest of a hundred requests may take.
-const RATIO_MAX: u32 = 3; // halves: 1.5 times
-/// Differences below this are the machine's.
+/// The maximum ratio of the p99 latency to its baseline, in halves: 3 means 1.5 times.
+const RATIO_MAX: u32 = 3;
+/// The latency difference that is tolerated as measurement noise.
 const NOISE: Duration = Duration::from_millis(5);
 
 const ROUNDS_MIN: usize = 3;
 const ROUNDS_MAX: usize = 25;
 const ROUND: Duration = Duration::from_millis(600);
 
-/// A voter, and the listener where strangers come in. Others use a plain one.
+/// A voter under test, by the kind of listener that misbehaving clients use. Other clients always
+/// use plaintext.
 enum Host {
     Plain(Voters),
     Encrypted(Secured),
@@ -57,8 +59,8 @@ impl Host {
     }
 }
 
-/// Tries a voter with a plain listener, then one with an encrypted listener.
-fn at_each(
+/// Runs `test` against a voter with a plaintext listener, and then against one with a TLS listener.
+fn on_both_listeners(
     build: impl Fn() -> VotersBuilder,
     test: impl Fn(&Host, &Door) -> TestResult,
 ) -> TestResult {
@@ -69,7 +71,7 @@ fn at_each(
     test(&encrypted, &encrypted.door()?)
 }
 
-/// A sample of a node's metrics of connections, over all listeners.
+/// Returns the sum of a `quorate_connections_*` metric over all listeners.
 fn connections(voter: &Voters, name: &str) -> f64 {
     let samples = scrape(&voter.admin_address(1));
     let name = format!("quorate_connections_{name}");
@@ -85,53 +87,77 @@ fn resident(voter: &Voters) -> u64 {
     resident_bytes(pid(voter))
 }
 
-/// Compares what a well-meant client feels of `hostile` and of `friendly`, in turns.
-fn compare(address: &str, what: &str, mut friendly: impl FnMut(), mut hostile: impl FnMut()) {
-    let probe = Probe::start(address);
-    let (mut friends, mut strangers) = (Duration::MAX, Duration::MAX);
-    let mut rounds = 0;
-    let is_fair = |friends: Duration, strangers: Duration| {
-        !common::checks_latency() || strangers <= (friends * RATIO_MAX / 2).max(friends + NOISE)
+/// Asserts that the `hostile` load slows a probe client little more than the `friendly` load does.
+fn compare(voter: &Voters, what: &str, mut friendly: impl FnMut(), mut hostile: impl FnMut()) {
+    let probe = Probe::start(&voter.address(1));
+    // Only the probe appends, so the high watermark counts its records.
+    let committed = || voter.leader().expect("a leader").high_watermark.0;
+    let measure = |best: &mut BestRound, load: &mut dyn FnMut()| {
+        let p99 = probe.p99_during(|| {
+            let before = committed();
+            load();
+            best.appends = best.appends.max(committed() - before);
+        });
+        best.p99 = best.p99.min(p99);
     };
-    while rounds < ROUNDS_MIN || (rounds < ROUNDS_MAX && !is_fair(friends, strangers)) {
-        friends = friends.min(probe.p99_during(&mut friendly));
-        strangers = strangers.min(probe.p99_during(&mut hostile));
-        rounds += 1;
+    let mut baseline = BestRound {
+        appends: 0,
+        p99: Duration::MAX,
+    };
+    let mut disturbed = baseline;
+    for round in 1..=ROUNDS_MAX {
+        measure(&mut baseline, &mut friendly);
+        measure(&mut disturbed, &mut hostile);
+        if round >= ROUNDS_MIN && disturbed.is_close_to(baseline) {
+            break;
+        }
     }
     let worst = probe.finish();
-    let told = format!(
-        "{what}: p99 {strangers:?}, beside honest clients {friends:?} (best of {rounds}), \
-         worst {worst:?}"
-    );
-    println!("{told}");
-    assert!(is_fair(friends, strangers), "{told}");
+    let report = format!("{what}: {disturbed:?}, baseline {baseline:?}, worst {worst:?}");
+    println!("{report}");
+    assert!(disturbed.is_close_to(baseline), "{report}");
+}
+
+/// The probe's highest append count and lowest p99 latency over all rounds under one kind of load.
+#[derive(Clone, Copy, Debug)]
+struct BestRound {
+    appends: i64,
+    p99: Duration,
+}
+
+impl BestRound {
+    fn is_close_to(self, baseline: Self) -> bool {
+        let p99_max = (baseline.p99 * RATIO_MAX / 2).max(baseline.p99 + NOISE);
+        self.appends > baseline.appends / 3 && (!checks_latency() || self.p99 <= p99_max)
+    }
 }
 
 fn wait_until_all_are_closed(host: &Host) {
-    wait_for("the node closes all connections", s(20), || {
+    // After 30 s, the request timeout would close them anyway.
+    wait_within("the node closes all connections", s(20), || {
         (connections(host.voter(), "open") == 0.0).then_some(())
     });
 }
 
-/// ApiVersions 0, the shortest question there is.
-fn question() -> Vec<u8> {
+/// Returns an ApiVersions v0 frame, which is the shortest valid request.
+fn api_versions() -> Vec<u8> {
     frame(18, 0, &[])
 }
 
 fn ask_and_leave(door: &Door) {
     let mut client = Stranger::connect(door);
-    client.send(&question());
+    client.send(&api_versions());
     client.receive().expect("an answer");
 }
 
 #[test]
 fn clients_that_vanish_cost_others_no_more_than_clients_that_ask() -> TestResult {
-    at_each(|| voters(1).alone(), vanish)
+    on_both_listeners(|| voters(1).alone(), vanish)
 }
 
 fn vanish(host: &Host, door: &Door) -> TestResult {
     compare(
-        &host.voter().address(1),
+        host.voter(),
         "connect and vanish",
         || at_pace(ROUND, 400, || ask_and_leave(door)),
         || {
@@ -141,8 +167,8 @@ fn vanish(host: &Host, door: &Door) -> TestResult {
                 number += 1;
                 match number % 4 {
                     0 => {}
-                    1 => stranger.send(&question()[..9]),
-                    2 => stranger.send(&question()),
+                    1 => stranger.send(&api_versions()[..9]),
+                    2 => stranger.send(&api_versions()),
                     _ => stranger.half_close(),
                 }
             });
@@ -154,13 +180,13 @@ fn vanish(host: &Host, door: &Door) -> TestResult {
 
 #[test]
 fn damaged_requests_cost_others_no_more_than_good_ones() -> TestResult {
-    at_each(|| voters(1).alone(), send_damaged)
+    on_both_listeners(|| voters(1).alone(), send_damaged)
 }
 
 fn send_damaged(host: &Host, door: &Door) -> TestResult {
-    let mut chance = common::stranger::Chance(3);
+    let mut chance = crate::common::stranger::Chance(3);
     compare(
-        &host.voter().address(1),
+        host.voter(),
         "damaged requests",
         || at_pace(ROUND, 400, || ask_and_leave(door)),
         || {
@@ -181,14 +207,14 @@ fn send_damaged(host: &Host, door: &Door) -> TestResult {
 #[test]
 fn two_thousand_idle_connections_cost_little() -> TestResult {
     let build = || voters(1).alone().setting("quorate.connections.max=3000\n");
-    at_each(build, be_idle)
+    on_both_listeners(build, be_idle)
 }
 
 fn be_idle(host: &Host, door: &Door) -> TestResult {
     const IDLE: usize = 2_000;
-    /// Per connection: 4 KiB to receive into, and what the node knows of it.
+    /// The memory allowed per connection, for a 4 KiB receive buffer and bookkeeping.
     const BYTES_EACH: u64 = 12 * 1024;
-    /// The state of its encryption.
+    /// The additional memory allowed for the TLS state of a connection.
     const BYTES_ENCRYPTED: u64 = 12 * 1024;
     raise_own_limit();
     let voter = host.voter();
@@ -203,7 +229,7 @@ fn be_idle(host: &Host, door: &Door) -> TestResult {
             .collect::<Vec<_>>()
     };
     let mut idle = open();
-    wait_for("all are accepted", s(10), || {
+    wait_for("all are accepted", || {
         (descriptors(pid(voter)) >= IDLE).then_some(())
     });
     let grown = resident(voter).saturating_sub(before);
@@ -212,9 +238,9 @@ fn be_idle(host: &Host, door: &Door) -> TestResult {
         grown < IDLE as u64 * bytes_each,
         "{grown} bytes for {IDLE} idle connections"
     );
-    // With a request each they have had their buffers, and keep little.
+    // A request allocates buffers, of which an idle connection may retain only a little.
     for client in &mut idle {
-        client.send(&question());
+        client.send(&api_versions());
     }
     for client in &mut idle {
         client.receive().expect("an answer");
@@ -227,14 +253,14 @@ fn be_idle(host: &Host, door: &Door) -> TestResult {
     );
     drop(idle);
     if let Host::Encrypted(_) = host {
-        // 2,000 handshakes are work, not idleness.
+        // The comparison would measure 2,000 TLS handshakes instead of idle connections.
         return Ok(());
     }
 
     let kept = std::cell::RefCell::new(Vec::new());
     let wait = || at_pace(ROUND, 200, || ());
     compare(
-        &voter.address(1),
+        voter,
         "2,000 idle connections",
         || {
             kept.borrow_mut().clear();
@@ -250,7 +276,7 @@ fn be_idle(host: &Host, door: &Door) -> TestResult {
 
 #[test]
 fn clients_that_send_a_byte_a_second_do_not_slow_down_others() -> TestResult {
-    at_each(|| voters(1).alone(), send_slowly)
+    on_both_listeners(|| voters(1).alone(), send_slowly)
 }
 
 fn send_slowly(host: &Host, door: &Door) -> TestResult {
@@ -259,7 +285,7 @@ fn send_slowly(host: &Host, door: &Door) -> TestResult {
     let bytes = frame(0, 3, &[0; 1000]);
     let sent = std::cell::Cell::new(0);
     compare(
-        &host.voter().address(1),
+        host.voter(),
         "a byte a second from 300 clients",
         || at_pace(ROUND, 200, || ()),
         || {
@@ -270,26 +296,26 @@ fn send_slowly(host: &Host, door: &Door) -> TestResult {
             at_pace(ROUND, 200, || ());
         },
     );
-    // On a slow machine this takes longer than a request may take to arrive.
+    // On a slow machine, the request timeout may have closed some connections.
     let voter = host.voter();
     let kept = connections(voter, "open") + connections(voter, "late_closed_total");
     assert!(kept >= 300.0, "{kept} were open or too slow");
     Ok(())
 }
 
-/// The idle time bounds the time of a request as well, so that nobody waits for 30 s here. A client
-/// that sends bytes all the time is never idle.
+/// The idle timeout also caps the 30 s that a request may take to arrive, which shortens this test.
+/// The client keeps sending, so it is never idle.
 #[test]
 fn a_request_that_comes_byte_by_byte_is_ended() -> TestResult {
     let build = || voters(1).setting("quorate.connection.idle.ms=2000\n");
-    at_each(build, send_byte_by_byte)
+    on_both_listeners(build, send_byte_by_byte)
 }
 
 fn send_byte_by_byte(host: &Host, door: &Door) -> TestResult {
     let mut slow = Stranger::connect(door);
     let bytes = frame(0, 3, &[0; 100_000]);
     let mut bytes = bytes.iter();
-    wait_for("the end of a connection that is too slow", s(60), || {
+    wait_for("the end of a connection that is too slow", || {
         slow.send(&[*bytes.next().expect("a byte")]);
         (connections(host.voter(), "late_closed_total") > 0.0).then_some(())
     });
@@ -297,7 +323,7 @@ fn send_byte_by_byte(host: &Host, door: &Door) -> TestResult {
     Ok(())
 }
 
-/// Fetch 4 from the log's start, a megabyte at most.
+/// Returns a Fetch v4 frame for up to 1 MiB from the start of the log.
 fn fetch_all() -> Vec<u8> {
     fetch(0, 0)
 }
@@ -316,19 +342,19 @@ fn fetch(offset: i64, wait_ms: i32) -> Vec<u8> {
     frame(1, 4, &body)
 }
 
-/// Metadata 1 for so many topics that are not there: 13 bytes of response for each.
+/// Returns a Metadata v1 frame for unknown topics, each of which adds 13 bytes to the response.
 fn metadata(topics: usize) -> Vec<u8> {
     let mut body = (topics as i32).to_be_bytes().to_vec();
     body.extend(b"\0\x04none".repeat(topics));
     frame(3, 1, &body)
 }
 
-/// Answers are given in order, so those behind a Fetch that waits for records stay in memory.
+/// Responses are sent in order, so they stay in memory while an earlier Fetch waits for records.
 #[test]
 fn answers_that_lie_behind_a_waiting_fetch_keep_nobody_waiting() -> TestResult {
     (0..=1).try_for_each(|loops| {
         let settings = format!("quorate.answers.max.bytes=1048576\nquorate.client.loops={loops}\n");
-        at_each(
+        on_both_listeners(
             || voters(1).setting(settings.as_str()),
             ask_behind_waiting_fetches,
         )
@@ -340,7 +366,7 @@ fn ask_behind_waiting_fetches(host: &Host, door: &Door) -> TestResult {
     let voter = host.voter();
     let mut client = RawClient::connect(&voter.address(1)).expect("a connection");
     let produced = client.produce(&batch(PROBE_VALUE)).expect("an answer");
-    let strangers: Vec<Stranger> = (0..STRANGERS)
+    let mut strangers: Vec<Stranger> = (0..STRANGERS)
         .map(|_| {
             let mut stranger = Stranger::connect(door);
             stranger.send(&fetch(produced.offset + 1, 30_000));
@@ -348,7 +374,8 @@ fn ask_behind_waiting_fetches(host: &Host, door: &Door) -> TestResult {
             stranger
         })
         .collect();
-    std::thread::sleep(Duration::from_millis(200));
+    // When the budget is exhausted, the node ends the waiting Fetches before their time.
+    strangers[0].receive().expect("an early Fetch response");
     let start = Instant::now();
     let produced = client.produce(&batch(PROBE_VALUE)).expect("an answer");
     assert_eq!(produced.error, 0);
@@ -358,19 +385,19 @@ fn ask_behind_waiting_fetches(host: &Host, door: &Door) -> TestResult {
     Ok(())
 }
 
-/// 200 consumers ask for all of the log a hundred times each and never read: 20 GB of answers.
+/// 200 consumers each send 100 Fetch requests and never read the responses, which total 20 GB.
 #[test]
 fn consumers_that_do_not_read_are_bounded_and_closed_and_others_are_served() -> TestResult {
     let settings =
         format!("quorate.answers.max.bytes={RESPONSES_MAX}\nquorate.connection.idle.ms=3000\n");
-    at_each(|| voters(1).setting(settings.as_str()), read_nothing)
+    on_both_listeners(|| voters(1).setting(settings.as_str()), read_nothing)
 }
 
 const RESPONSES_MAX: u64 = 16 << 20;
 
 fn read_nothing(host: &Host, door: &Door) -> TestResult {
-    const DEAF: usize = 200;
-    /// Receive buffers, the tail of the log, and what the allocator keeps.
+    const STALLED: usize = 200;
+    /// The memory allowed for receive buffers, the cached log tail and allocator overhead.
     const BESIDES: u64 = 40 << 20;
     let voter = host.voter();
     let address = voter.address(1);
@@ -381,7 +408,11 @@ fn read_nothing(host: &Host, door: &Door) -> TestResult {
     let before = resident(voter);
     let base = descriptors(pid(voter));
     let requests = fetch_all().repeat(100);
-    let mut deaf: Vec<Stranger> = (0..DEAF).map(|_| Stranger::connect(door)).collect();
+    let accepted = connections(voter, "accepted_total");
+    let mut stalled: Vec<Stranger> = (0..STALLED).map(|_| Stranger::connect(door)).collect();
+    wait_for("all are accepted", || {
+        (connections(voter, "accepted_total") >= accepted + STALLED as f64).then_some(())
+    });
     let worst = Background::start(move |stop| {
         let mut client = RawClient::connect(&address).expect("a connection");
         let mut worst = Duration::ZERO;
@@ -396,28 +427,25 @@ fn read_nothing(host: &Host, door: &Door) -> TestResult {
             );
             assert_eq!(client.fetch(0, 0).expect("an answer").error, 0);
             worst = worst.max(start.elapsed());
+            // This paces the client.
             pause(Duration::from_millis(5));
         }
         worst
     });
-    for stranger in &mut deaf {
+    for stranger in &mut stalled {
         stranger.send(&requests);
     }
-    let start = Instant::now();
     let mut most = 0;
-    while start.elapsed() < s(2) {
+    wait_for("those that do not read are closed", || {
         most = most.max(resident(voter).saturating_sub(before));
-        pause(Duration::from_millis(10));
-    }
-    println!("{DEAF} consumers that do not read: {most} bytes more");
+        (descriptors(pid(voter)) <= base + 5).then_some(())
+    });
+    println!("{STALLED} consumers that do not read: {most} bytes more");
     let bound = RESPONSES_MAX * 3 / 2 + BESIDES;
     assert!(
         most < bound,
         "{most} bytes for answers that nobody reads, {bound} are allowed"
     );
-    wait_for("those that do not read are closed", s(20), || {
-        (descriptors(pid(voter)) <= base + 5).then_some(())
-    });
     worst.stop();
     let worst = worst.join();
     println!("the slowest append and read beside them took {worst:?}");
@@ -425,7 +453,7 @@ fn read_nothing(host: &Host, door: &Door) -> TestResult {
     Ok(())
 }
 
-/// Produce 3 with acks=all.
+/// Returns a Produce v3 frame with acks=all and one value of this size.
 fn large_produce(bytes: usize) -> Vec<u8> {
     let batch = batch(&vec![b'x'; bytes]);
     let mut body = vec![0xff; 4];
@@ -438,36 +466,41 @@ fn large_produce(bytes: usize) -> Vec<u8> {
     frame(0, 3, &body)
 }
 
-/// Room for requests of a megabyte, and clients that have sent halves of requests: as much beyond
-/// their shares as fits in twice.
-fn with_little_room(loops: usize) -> VotersBuilder {
+/// Describes a voter whose shared memory budget for requests is only 1 MiB.
+fn with_small_request_budget(loops: usize) -> VotersBuilder {
     voters(1).setting(format!(
         "quorate.frame.max.bytes=1048576\nquorate.in.flight.max.bytes=1048576\n\
          quorate.client.loops={loops}\n"
     ))
 }
 
-fn half_requests(door: &Door) -> (Vec<Stranger>, Vec<u8>) {
+/// Sends the first halves of large requests, and waits until they exhaust the request budget.
+fn half_requests(host: &Host, door: &Door) -> (Vec<Stranger>, Vec<u8>) {
     const HALVES: usize = 64;
     let request = large_produce(200_000);
     let mut strangers: Vec<Stranger> = (0..HALVES).map(|_| Stranger::connect(door)).collect();
     for stranger in &mut strangers {
         stranger.send(&request[..request.len() / 2]);
     }
+    // Each connection has 64 KiB of its own, in addition to the shared budget of 1 MiB.
+    let capacity = HALVES * (64 << 10) + (1 << 20);
+    wait_for_memory_pressure(host.voter(), "in_flight_bytes", capacity);
     (strangers, request)
 }
 
-/// Gives the node time to read from all connections as far as it will. Less time only tests less.
-fn let_all_be_read() {
-    (0..6).for_each(|_| pause(Duration::from_millis(50)));
+/// Waits until a connection gauge reaches `bytes`, or the node has closed connections for memory.
+fn wait_for_memory_pressure(voter: &Voters, gauge: &str, bytes: usize) {
+    wait_for(&format!("{gauge} reaches {bytes}"), || {
+        let is_full = connections(voter, gauge) >= bytes as f64;
+        (is_full || connections(voter, "shed_total") > 0.0).then_some(())
+    });
 }
 
-/// Memory for requests that is full of halves must not keep the other halves out.
+/// When partial requests fill the budget, the node must still read their remainders.
 #[test]
 fn half_requests_that_use_up_all_memory_are_finished() -> TestResult {
-    let finish = |_: &Host, door: &Door| {
-        let (mut strangers, request) = half_requests(door);
-        let_all_be_read();
+    let finish = |host: &Host, door: &Door| {
+        let (mut strangers, request) = half_requests(host, door);
         for stranger in &mut strangers {
             stranger.send(&request[request.len() / 2..]);
         }
@@ -480,20 +513,19 @@ fn half_requests_that_use_up_all_memory_are_finished() -> TestResult {
     };
     [0, 2]
         .into_iter()
-        .try_for_each(|loops| at_each(|| with_little_room(loops), finish))
+        .try_for_each(|loops| on_both_listeners(|| with_small_request_budget(loops), finish))
 }
 
 #[test]
 fn half_requests_that_use_up_all_memory_are_closed_for_others() -> TestResult {
-    at_each(|| with_little_room(0), send_halves)
+    on_both_listeners(|| with_small_request_budget(0), send_halves)
 }
 
 fn send_halves(host: &Host, door: &Door) -> TestResult {
     let voter = host.voter();
-    let (strangers, _) = half_requests(door);
-    let_all_be_read();
+    let (strangers, _) = half_requests(host, door);
     let mut client = RawClient::connect(&voter.address(1)).expect("a connection");
-    client.wait_for_responses(s(30)).expect("a socket");
+    client.wait_for_responses(WAIT_LIMIT).expect("a socket");
     let produced = client.produce(&batch(&[b'x'; 100_000]));
     assert_eq!(produced.expect("an answer").error, 0);
     assert!(connections(voter, "shed_total") > 0.0);
@@ -510,8 +542,8 @@ fn raise_own_limit() {
     setrlimit(Resource::Nofile, raised).expect("as many files as are allowed");
 }
 
-/// Half-open sockets piled up in others, and at the limit of descriptors they could neither accept
-/// nor open a segment any more.
+/// Other systems accumulated half-open sockets until they had no file descriptors left to accept a
+/// connection or open a segment.
 #[test]
 fn descriptors_are_kept_for_the_log_and_come_back_from_clients() -> TestResult {
     const LIMIT: u64 = 256;
@@ -528,7 +560,7 @@ fn descriptors_are_kept_for_the_log_and_come_back_from_clients() -> TestResult {
     };
     let more = "quorate.connection.idle.ms=3000\ninternal.metadata.log.segment.bytes=65536\n";
     let build = || voters(1).setting(more).prepare(limit_files);
-    at_each(build, |host, door| fill_descriptors(host, door, LIMIT))
+    on_both_listeners(build, |host, door| fill_descriptors(host, door, LIMIT))
 }
 
 fn fill_descriptors(host: &Host, door: &Door, limit: u64) -> TestResult {
@@ -537,7 +569,7 @@ fn fill_descriptors(host: &Host, door: &Door, limit: u64) -> TestResult {
     let pid = pid(voter);
     let base = descriptors(pid);
     let mut client = RawClient::connect(&address).expect("a connection");
-    // Its place is taken before the strangers come.
+    // This client takes its connection slot before the flood begins.
     assert!(client.produce(&batch(PROBE_VALUE)).is_ok());
     let rolling = {
         Background::start(move |stop| {
@@ -553,12 +585,12 @@ fn fill_descriptors(host: &Host, door: &Door, limit: u64) -> TestResult {
     for round in 0..6 {
         let mut open = Vec::new();
         for number in 0..250 {
-            // What is beyond the node's share is closed at once; both are fine here.
+            // The node immediately closes connections beyond its limit, so connecting may fail.
             let to = if number % 5 == 4 { &peers } else { door };
             let Ok(mut stranger) = Stranger::try_connect(to) else {
                 continue;
             };
-            stranger.send(&question()[..7]);
+            stranger.send(&api_versions()[..7]);
             if number % 2 == 0 {
                 stranger.half_close();
             }
@@ -569,12 +601,12 @@ fn fill_descriptors(host: &Host, door: &Door, limit: u64) -> TestResult {
         if round % 2 == 0 {
             drop(open);
         } else {
-            // Half a request and nothing more: closed for being idle.
-            wait_for("idle connections are closed", s(10), || {
+            // These connections sent only a partial request, so the node must time them out.
+            wait_within("idle connections are closed", s(20), || {
                 (descriptors(pid) <= base + 8).then_some(())
             });
         }
-        wait_for("descriptors come back", s(10), || {
+        wait_within("descriptors come back", s(20), || {
             (descriptors(pid) <= base + 8).then_some(())
         });
     }
@@ -588,11 +620,9 @@ fn fill_descriptors(host: &Host, door: &Door, limit: u64) -> TestResult {
     if let Host::Plain(_) = host {
         ask_and_leave(&peers);
     }
-    // Nobody is there and nothing happens: no loop may turn for it.
-    let (used, start) = (processor_time(pid), Instant::now());
-    while start.elapsed() < s(1) {
-        pause(Duration::from_millis(50));
-    }
+    // An idle node must not spin. The sleep is the window in which CPU time is measured.
+    let used = processor_time(pid);
+    std::thread::sleep(s(1));
     let used = processor_time(pid) - used;
     assert!(
         used < Duration::from_millis(300),

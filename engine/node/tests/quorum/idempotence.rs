@@ -1,12 +1,10 @@
-//! Idempotent producers: what they send is in the log once and in order, whatever happens to the
-//! leader in between.
+//! The records of an idempotent producer are stored exactly once and in order, despite leader
+//! failures.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{
-    Load, ProducerId, RawClient, TestResult, numbered_batch, read_all, s, voter, voters, wait_for,
+use super::{make_leader, produce_at_leader};
+use crate::common::{
+    Load, ProducerId, RawClient, TestResult, fault_voters, numbered_batch, read_all, scrape, voter,
+    voters, wait_for,
 };
 use quorate_testbed::Voters;
 use std::collections::HashSet;
@@ -14,12 +12,12 @@ use std::time::Duration;
 
 /// How often the leader is killed.
 const KILLS: usize = 8;
-/// Acknowledgements by the new leader before the next round.
+/// The number of acknowledgements to wait for between two kills.
 const ACKS_BETWEEN: u64 = 400;
 
 #[test]
 fn nothing_is_missing_and_nothing_there_twice_when_leaders_are_killed() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start_idempotent(&bootstrap, 4);
     load.wait_for_acks(ACKS_BETWEEN);
@@ -42,28 +40,22 @@ const DUPLICATE_SEQUENCE_NUMBER: i16 = 46;
 const INVALID_PRODUCER_EPOCH: i16 = 47;
 const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 
-/// Sends batches of one record to whoever leads, and again while nobody does.
+/// An idempotent producer that sends single-record batches to the current leader.
 struct Producer<'a> {
     voters: &'a Voters,
     id: i64,
 }
 
 impl Producer<'_> {
-    /// Error and offset, once a leader has responded.
+    /// Sends a batch until its result is final, and returns the error code and the offset.
     fn send(&self, epoch: i16, sequence: i32) -> (i16, i64) {
         let value = format!("{epoch} {sequence}");
         let batch = numbered_batch(value.as_bytes(), self.id, epoch, sequence);
-        wait_for("a leader takes or refuses the batch", s(30), || {
-            let leader = self.voters.try_leader()?.leader_id;
-            let address = self.voters.address(leader);
-            let answer = RawClient::connect(&address).ok()?.produce(&batch).ok()?;
-            // Not the leader, timed out, not ready yet: what clients send again for.
-            let passes = matches!(answer.error, 6 | 7 | 19);
-            (!passes).then_some((answer.error, answer.offset))
-        })
+        produce_at_leader(self.voters, &batch)
     }
 
-    /// A batch that was taken at `offset` is found there, and one behind a gap is not taken.
+    /// Asserts that resending `sequence` returns `offset`, and that a gap in the sequence is
+    /// rejected.
     fn check(&self, sequence: i32, offset: i64) {
         assert_eq!(self.send(0, sequence), (0, offset), "sent again");
         let ahead = self.send(0, sequence + 2);
@@ -98,7 +90,7 @@ fn every_node_gives_out_ids_of_its_own_and_none_for_transactions() -> TestResult
 #[test]
 fn a_batch_sent_again_is_where_it_was_under_a_new_leader_and_after_a_restart_of_all() -> TestResult
 {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let id = init(&voters, 1, None).id;
     let send = |voters: &Voters, sequence| Producer { voters, id }.send(0, sequence);
     let check = |voters: &Voters, sequence, offset| {
@@ -165,15 +157,20 @@ fn a_duplicate_is_answered_no_sooner_than_its_original_is_committed() -> TestRes
     for client in &mut clients {
         let batch = numbered_batch(b"0 1", id, 0, 1);
         client.send_produce(&batch).expect("sent");
-        let silent = client
-            .is_silent_for(Duration::from_millis(100))
-            .expect("a connection");
-        assert!(silent, "answered without the followers");
     }
+    wait_for("the leader holds all three requests", || {
+        let metrics = scrape(&voters.admin_address(leader));
+        (metrics[r#"quorate_queue_depth{queue="appends"}"#] == 3.0).then_some(())
+    });
     let mut committed = RawClient::connect(&address).expect("a connection");
     let batch = numbered_batch(b"0 0", id, 0, 0);
     let answer = committed.produce(&batch).expect("an answer");
     assert_eq!((answer.error, answer.offset), (0, first), "of one that is");
+    // The leader has answered a later request, so it had its chance to answer these.
+    for client in &mut clients {
+        let is_silent = client.is_silent_for(Duration::from_millis(1))?;
+        assert!(is_silent, "answered without the followers");
+    }
     for follower in &followers {
         voters.resume(*follower)?;
     }
@@ -184,7 +181,7 @@ fn a_duplicate_is_answered_no_sooner_than_its_original_is_committed() -> TestRes
     Ok(())
 }
 
-/// Redpanda 22670: what was known of a quiet producer was forgotten, and its next batch refused.
+/// In Redpanda issue 22670, an idle producer's state expired and its next batch was rejected.
 #[test]
 fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
@@ -200,6 +197,7 @@ fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
     };
     let first = produce(&mut client, 0);
     assert_eq!(produce(&mut client, 1), first + 1);
+    // Elapsed time is the input: the producer id must expire.
     let is_silent = client.is_silent_for(2 * FORGOTTEN_AFTER);
     assert!(is_silent.expect("a connection"));
     assert_eq!(produce(&mut client, 2), first + 2);
@@ -225,10 +223,10 @@ fn no_batch_overtakes_the_first_of_a_new_producer_where_others_were_forgotten() 
         client.produce(&batch).expect("a response").error
     };
     assert_eq!(send(0), 6, "a follower");
-    common::run(voters.transfer(next), "", s(30)).expect_success();
+    make_leader(&voters, next);
     let mut settled = |sequence| {
         let is_final = |error: &i16| !matches!(error, 6 | 7 | 19);
-        wait_for("a result", s(20), || Some(send(sequence)).filter(is_final))
+        wait_for("a result", || Some(send(sequence)).filter(is_final))
     };
     assert_eq!(
         [1, 0, 1].map(&mut settled),

@@ -1,15 +1,16 @@
 //! Copied configurations, copied data directories and differing voter lists: no acknowledged record
 //! is lost, and the log names both processes.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{TestResult, format, get, run, s, voter_list, voters, wait_for, wait_for_log};
+use crate::common::{
+    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, format, get, run, s, voter_list,
+    wait_for, wait_within,
+};
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Formats the directory of a node anew.
+/// Wipes and formats the data directory of a node.
 fn replace_disk(voters: &Voters, id: i32) -> TestResult {
     fs::remove_dir_all(voters.data_dir(id))?;
     format(voters.config(id), &["--cluster-id", CLUSTER_ID]).expect_success();
@@ -24,13 +25,17 @@ fn directory_id(data_dir: &Path) -> String {
     line.expect("a directory id").to_owned()
 }
 
-/// Node 4 got the configuration of a voter, and nobody changed `node.id`.
+/// Node 4 runs with a copy of a voter's configuration, including its `node.id`.
 #[test]
 fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
-    let mut voters = voters(3).observers(1).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .observers(1)
+        .format()?;
     for id in 1..=3 {
         voters.start(id)?;
     }
+    voters.wait_for_bootstrap()?;
     voters.append("first\n")?;
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
@@ -48,8 +53,12 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
         "controller.quorum.voters lists node",
         "reach another process",
     ];
-    wait_for_log(&voters, 4, &reason);
-    let appended = run(voters.client(&["append"]), "never acknowledged\n", s(30));
+    voters.wait_for_log(4, &reason);
+    let appended = run(
+        voters.client(&["append"]),
+        "never acknowledged\n",
+        WAIT_LIMIT,
+    );
     assert!(!appended.status.success(), "{appended:?}");
     let words = [
         format!("node.id {voter}"),
@@ -58,13 +67,13 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
         voters.peer_address(4),
         voters.peer_address(voter),
     ];
-    wait_for_log(&voters, leader, &words.each_ref().map(String::as_str));
+    voters.wait_for_log(leader, &words.each_ref().map(String::as_str));
     voters.kill_all(&[4, leader])?;
     for id in &others {
         voters.resume(*id)?;
     }
-    let read = wait_for("the other two go on", s(60), || {
-        let read = run(voters.client(&["tail", "--from", "0"]), "", s(30));
+    let read = wait_for("the other two go on", || {
+        let read = run(voters.client(&["tail", "--from", "0"]), "", WAIT_LIMIT);
         read.status.success().then_some(read.stdout)
     });
     assert!(read.contains("first"), "{read}");
@@ -73,10 +82,14 @@ fn process_with_a_copied_configuration_acknowledges_nothing() -> TestResult {
 
 #[test]
 fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> TestResult {
-    let mut voters = voters(3).observers(1).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .observers(1)
+        .format()?;
     for id in 1..=3 {
         voters.start(id)?;
     }
+    voters.wait_for_bootstrap()?;
     let leader = voters.leader()?.leader_id;
     let voter = leader % 3 + 1;
     voters.wait_until_caught_up(voter)?;
@@ -93,7 +106,7 @@ fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> Te
         voters.peer_address(4),
         voters.peer_address(voter),
     ];
-    wait_for_log(&voters, leader, &words.each_ref().map(String::as_str));
+    voters.wait_for_log(leader, &words.each_ref().map(String::as_str));
     voters.append("beside the copy\n")?;
     voters.wait_until_caught_up(voter)?;
     let ready = get(&voters.admin_address(4), "/readyz")?;
@@ -101,48 +114,47 @@ fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> Te
     Ok(())
 }
 
-/// Node 1 names only itself, so it leads a quorum of its own. The other two refuse it, and it does
-/// not take part in theirs.
+/// Node 1 lists only itself, so it leads its own quorum. The other two reject it and elect a leader
+/// without it.
 #[test]
 fn fresh_nodes_with_different_voter_lists_refuse_each_other() -> TestResult {
-    let mut voters = voters(3).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .format()?;
     let alone = voter_list(&voters, &[1]);
     voters.set(1, &format!("controller.quorum.voters={alone}"))?;
     for id in 1..=3 {
         voters.start(id)?;
     }
     for id in [2, 3] {
-        wait_for_log(
-            &voters,
-            id,
-            &["controller.quorum.voters", "[1]", "[1, 2, 3]"],
-        );
+        voters.wait_for_log(id, &["controller.quorum.voters", "[1]", "[1, 2, 3]"]);
     }
-    let described = wait_for("nodes 2 and 3 elect a leader", s(60), || voters.describe(2));
+    let described = wait_for("nodes 2 and 3 elect a leader", || voters.describe(2));
     assert_ne!(described.leader_id, 1);
     Ok(())
 }
 
-/// Voter 3 was given another topic id: it cannot take part, and both sides say why.
+/// Voter 3 has a different topic id, so it cannot join, and both sides log the reason.
 #[test]
 fn node_with_another_topic_id_is_named() -> TestResult {
-    let mut voters = voters(3).format()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .format()?;
     voters.set(3, "quorum.topic.id=AAAAAAAAAAAAAAAAAAAAAw")?;
     replace_disk(&voters, 3)?;
-    voters.start_all()?;
+    // Voter 3 never finishes bootstrap, which `start_all` would wait for.
+    for id in 1..=3 {
+        voters.start(id)?;
+    }
     let leader = voters.leader()?.leader_id;
-    wait_for_log(&voters, leader, &["refused: node 3", "quorum.topic.id"]);
-    wait_for_log(
-        &voters,
-        3,
-        &[&format!("refused: node {leader}"), "quorum.topic.id"],
-    );
+    voters.wait_for_log(leader, &["refused: node 3", "quorum.topic.id"]);
+    voters.wait_for_log(3, &[&format!("refused: node {leader}"), "quorum.topic.id"]);
     Ok(())
 }
 
 #[test]
 fn new_disk_takes_the_place_of_a_lost_one() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     let leader = voters.leader()?.leader_id;
     let voter = leader % 3 + 1;
     voters.wait_until_caught_up(voter)?;
@@ -152,17 +164,18 @@ fn new_disk_takes_the_place_of_a_lost_one() -> TestResult {
     fs::rename(&data_dir, &old)?;
     format(voters.config(voter), &["--cluster-id", CLUSTER_ID]).expect_success();
     voters.restart(voter)?;
-    wait_for("nobody is refused any more", s(10), || {
-        let described = run(voters.client(&["quorum", "describe"]), "", s(30));
+    // After 30 s, the refusal would expire anyway.
+    wait_within("nobody is refused any more", s(20), || {
+        let described = run(voters.client(&["quorum", "describe"]), "", WAIT_LIMIT);
         let is_over = described.status.success() && !described.stdout.contains("refused");
         is_over.then_some(())
     });
-    // The old disk is found again: it does not count any more.
+    // When the old disk returns, the leader must reject it.
     voters.kill(voter)?;
     fs::rename(&data_dir, new)?;
     fs::rename(&old, &data_dir)?;
     voters.start(voter)?;
     let words = [format!("node.id {voter}"), directory_id(&data_dir)];
-    wait_for_log(&voters, leader, &words.each_ref().map(String::as_str));
+    voters.wait_for_log(leader, &words.each_ref().map(String::as_str));
     Ok(())
 }

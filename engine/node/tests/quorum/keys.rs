@@ -1,29 +1,30 @@
-//! Keys and our client, with lost responses, failovers, compaction, a restore and access rules.
+//! The client's key API under lost responses, failovers, compaction, restores and ACL rules.
 
 use crate::common::keys::{
     client_of, client_with, failure_of, offset_of, set_policy, with_conditions,
 };
 use crate::common::{
-    Secured, TestResult, Way as Login, assert_refused, quorate, read_all, run, s, scratch_dir,
-    voter, voters, wait_for,
+    FailureDetection, Secured, TestResult, WAIT_LIMIT, Way as Login, assert_refused, fixed_voter,
+    fixed_voters, quorate, read_all, run, s, scratch_dir, voter, voters, wait_for,
 };
-use crate::restoring::{SMALL, compact_past, log_start, restore, save, set_compact};
+use crate::quorum::restoring::{SMALL, compact_past, log_start, restore, save, set_compact};
 use quorate_client::{
     Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write, batch,
 };
 use quorate_storage::{FileDisk, read_log_version};
 use quorate_testbed::{Network, Voters, Way};
-use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::task::block_in_place;
 
 fn wait_for_end(voters: &Voters, end: i64) {
-    wait_for("the commits", s(60), || {
+    wait_for("the commits", || {
         (voters.try_leader()?.high_watermark.0 >= end).then_some(())
     });
 }
 
-/// Clients reach this voter through the network.
-fn relayed_voter() -> TestResult<(Voters, Network)> {
-    let (mut voter, network) = (voter().format()?, Network::default());
+/// Starts a single voter that clients reach through a relay, so that a test can drop responses.
+fn relayed(mut voter: Voters) -> TestResult<(Voters, Network)> {
+    let network = Network::default();
     let port = voter.free_port(1);
     network.relay(port, 1, voter.port(1))?;
     voter.set(
@@ -47,7 +48,7 @@ fn lose_responses(network: &Network) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() -> TestResult {
-    let (mut voter, network) = relayed_voter()?;
+    let (mut voter, network) = relayed(voter().configure()?)?;
     let client = client_of(&voter).await?;
     let taken = client.put("lock", "first").await?;
     let write = |write| {
@@ -57,7 +58,7 @@ async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() 
     lose_responses(&network);
     let refused = write(Write::put("lock", "second").only_if(Condition::Absent));
     wait_for_end(&voter, taken.0 + 2);
-    // After these, a new check would give the opposite result for each write.
+    // After these writes, evaluating any condition again would give the opposite result.
     let mut later = vec![write(
         Write::delete("lock").only_if(Condition::Offset(taken)),
     )];
@@ -79,7 +80,7 @@ async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover() -> TestResult {
-    let mut voters = with_conditions(voters(3).start()?);
+    let mut voters = voters(3).start()?;
     let client = client_of(&voters).await?;
     let options = ClientOptions {
         batches_in_flight_max: 32,
@@ -107,9 +108,17 @@ async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover()
         let batches: Vec<_> = (0..100).map(|number| batch([[number]])).collect();
         producer.produce_many(&batches, |_, _| {}).await
     });
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    wait_for("the leader has appended the writes", || {
+        let replicas = voters.describe(leader)?.current_voters;
+        let own = replicas.iter().find(|one| one.replica_id == leader)?;
+        (own.log_end_offset.0 > first.0 + 101).then_some(())
+    });
     // The leader has these writes and has acknowledged none. With the longest log, it leads again.
     voters.kill_all(&[1, 2, 3])?;
+    // Failure detection was off so that the isolated leader kept appending. The failover needs it.
+    for id in 1..=3 {
+        voters.set(id, "controller.quorum.fetch.timeout.ms=")?;
+    }
     voters.start(leader)?;
     voters.start(voters.others(leader)[0])?;
     appends.await??;
@@ -135,7 +144,7 @@ async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover()
 
 #[tokio::test]
 async fn write_without_a_majority_is_unknown_and_an_unsent_one_has_failed() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     let options = ClientOptions {
         deadline: s(3),
         ..ClientOptions::default()
@@ -165,9 +174,9 @@ async fn write_without_a_majority_is_unknown_and_an_unsent_one_has_failed() -> T
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again() -> TestResult {
-    let mut voter = with_conditions(voter().setting(SMALL).start()?);
+    let mut voter = with_conditions(fixed_voter().setting(SMALL).start()?);
     set_compact(&voter, "0");
     let client = client_of(&voter).await?;
     let kept = client.put("app/kept", "1").await?;
@@ -175,11 +184,10 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
     let tombstone = client.delete("app/gone").await?;
     compact_past(&voter, tombstone.0);
     let next = async |from| client.watch("", Some(from)).await?.next().await;
-    let deadline = crate::common::Deadline::after(s(90));
-    while !matches!(next(tombstone).await, Err(KeyError::ListAgain(_))) {
-        deadline.check("the tombstone expires");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    wait_for("the tombstone expires", || {
+        let result = block_in_place(|| Handle::current().block_on(next(tombstone)));
+        matches!(result, Err(KeyError::ListAgain(_))).then_some(())
+    });
     next(Offset(tombstone.0 + 1)).await?;
     let backup = scratch_dir();
     let backup = backup.path().join("backup");
@@ -187,7 +195,7 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
     let inspected = quorate(
         &["snapshot", "inspect", &backup.to_string_lossy()],
         "",
-        s(30),
+        WAIT_LIMIT,
     );
     assert!(inspected.expect_success().contains("conditions=on"));
     for is_restored in [false, true] {
@@ -225,7 +233,7 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
 async fn reads_by_key_work_with_a_login_and_need_the_right_to_read() -> TestResult {
     let (secured, way) = (Secured::start(1)?, Login::Login("SCRAM-SHA-256"));
     let command =
-        |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", s(60)));
+        |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", WAIT_LIMIT));
     command(&["quorum", "policy", "--set", "conditions=on"])?.expect_success();
     let bootstrap = [("127.0.0.1".to_owned(), secured.voters.free_port(1))];
     let client = Client::builder(&bootstrap, ListenerKind::Client)
@@ -238,7 +246,7 @@ async fn reads_by_key_work_with_a_login_and_need_the_right_to_read() -> TestResu
         secured.voters.data_dir(1).join("acls.txt"),
         "allow WRITE topic * User:alice\n",
     )?;
-    wait_for("the new rules", s(60), || {
+    wait_for("the new rules", || {
         (!command(&["get", "secret"]).ok()?.status.success()).then_some(())
     });
     for read in ["get", "list", "watch"] {
@@ -256,7 +264,7 @@ async fn reads_by_key_work_with_a_login_and_need_the_right_to_read() -> TestResu
 
 #[tokio::test]
 async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestResult {
-    let mut voter = with_conditions(voter().cluster_id("ours").start()?);
+    let mut voter = with_conditions(fixed_voter().cluster_id("ours").start()?);
     let options = ClientOptions {
         deadline: s(3),
         ..ClientOptions::default()
@@ -278,7 +286,7 @@ async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestR
             "--flush-method",
             "dsync",
         ];
-        quorate(&format, "", s(30)).expect_success();
+        quorate(&format, "", WAIT_LIMIT).expect_success();
         voter.start(1)?;
         client_of(&voter).await?.put("foreign", "").await?;
         let (put, next) = tokio::join!(client.put("own", ""), watch.next());
@@ -296,10 +304,10 @@ async fn client_does_not_move_to_another_log_at_its_bootstrap_address() -> TestR
     Ok(())
 }
 
-/// The backup may have its record, and knows no producers.
+/// A backup may contain the record but has no producer state, so the client cannot safely retry.
 #[tokio::test(flavor = "multi_thread")]
 async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> TestResult {
-    let (mut voter, network) = relayed_voter()?;
+    let (mut voter, network) = relayed(fixed_voter().format()?)?;
     let options = ClientOptions {
         deadline: s(180),
         answer_timeout: s(180),
@@ -325,7 +333,7 @@ async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> Tes
 
 #[tokio::test]
 async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResult {
-    let voter = with_conditions(voter().setting(SMALL).start()?);
+    let voter = voter().setting(SMALL).start()?;
     set_compact(&voter, "86400000");
     let client = client_of(&voter).await?;
     let offset = client.put("app/aged", "1").await?;
@@ -337,7 +345,7 @@ async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResu
         "retention.ms=500",
     ];
     set_policy(&voter, &by_age).expect_success();
-    wait_for("the removal", s(60), || {
+    wait_for("the removal", || {
         log_start(&voter, 1).filter(|start| *start > offset.0)
     });
     set_policy(&voter, &["cleanup.policy=compact", "conditions=on"]).expect_success();

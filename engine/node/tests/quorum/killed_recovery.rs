@@ -1,8 +1,8 @@
-//! A node that is killed while it recovers, again and again, recovers all the same.
+//! A node loses no records when it is repeatedly killed during log recovery.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{RawClient, TestResult, batch, read_all, s, voters, wait_for};
+use crate::common::{RawClient, TestResult, WAIT_LIMIT, batch, read_all, voters, wait_for};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,20 +15,20 @@ fn a_node_that_is_killed_while_it_recovers_loses_nothing() -> TestResult {
     let small = "internal.metadata.log.segment.bytes=4194304";
     let mut voter = voters(1).setting(small).start()?;
     let mut client = RawClient::connect(&voter.address(1))?;
-    client.wait_for_responses(s(20))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     for _ in 0..RECORDS {
         assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
     }
     voter.kill(1)?;
 
     let opened = |log: &str| log.matches("log opened").count();
-    // How long it takes undisturbed, and again from a kill right behind it.
+    // Measure an uninterrupted recovery, so that the kills can be spread across its duration.
     let (before, started) = (opened(&voter.log(1)), Instant::now());
     voter.start(1)?;
-    wait_for("a recovery", s(20), || {
+    wait_for("a recovery", || {
         (opened(&voter.log(1)) > before).then_some(())
     });
-    let whole = started.elapsed();
+    let mut whole = started.elapsed();
     voter.kill(1)?;
 
     let mut in_recovery = 0;
@@ -36,9 +36,15 @@ fn a_node_that_is_killed_while_it_recovers_loses_nothing() -> TestResult {
         let before = opened(&voter.log(1));
         voter.start(1)?;
         let length = whole * (round + 1) / ROUNDS;
+        // The delay is the input: it selects the phase of recovery that the kill interrupts.
         thread::sleep(length.min(Duration::from_secs(5)));
         voter.kill(1)?;
-        in_recovery += u32::from(opened(&voter.log(1)) == before);
+        if opened(&voter.log(1)) == before {
+            in_recovery += 1;
+        } else {
+            // Recovery is faster than it was when measured, so the next kills come earlier.
+            whole = length;
+        }
     }
     assert!(
         in_recovery >= ROUNDS / 3,

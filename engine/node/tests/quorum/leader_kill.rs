@@ -1,25 +1,23 @@
-//! The leader is killed again and again under load, and no client is told a lie.
+//! Kills the leader repeatedly under load, and checks that no acknowledged record is lost and that
+//! the high watermark never moves back.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{
-    Follower, Load, TestResult, Watermarks, kill_while_alone, read_all, stop_and_compare, voters,
+use crate::common::{
+    Follower, Load, TestResult, Watermarks, fault_voters, kill_while_alone, read_all,
+    stop_and_compare,
 };
 use std::time::Duration;
 
-/// How often the leader is killed.
+/// The number of times that the leader is killed.
 const KILLS: usize = 20;
-/// How long the followers stand still before some of the kills.
+/// How long the followers are paused before every second kill.
 const ALONE: Duration = Duration::from_millis(40);
-/// Acknowledgements by the new leader before the next round: those in flight when the old one died,
-/// and more that came after.
+/// The number of acknowledgements to wait for between two kills. It covers the requests that were
+/// in flight when the old leader died, and some later ones.
 const ACKS_BETWEEN: u64 = 400;
 
 #[test]
 fn nothing_acknowledged_is_lost_when_the_leader_is_killed_twenty_times() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 4);
     let watermarks = Watermarks::start(&bootstrap, load.newest_acked());

@@ -1,13 +1,9 @@
-//! An ordinary Kafka client commits records to three voters and reads exactly these; the program's
-//! own `append`, `tail` and `describe` see the same log.
+//! Tests that librdkafka reads back exactly the records that it has produced, and that the commands
+//! `append`, `tail` and `describe` see the same log.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{
-    Record, TOPIC, TestResult, client_config, consumer_from, quorate, read_all, s,
-    stop_and_compare, voters, wait_for,
+use crate::common::{
+    Record, TOPIC, TestResult, WAIT_LIMIT, client_config, consumer_from, fault_voters, quorate,
+    read_all, s, stop_and_compare, voters, wait_for,
 };
 use rdkafka::ClientContext;
 use rdkafka::admin::{AdminClient, AdminOptions, ResourceSpecifier};
@@ -17,7 +13,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer, ProducerContext};
 use serde_json::Value;
 use std::sync::Mutex;
 
-/// What a test sends, and expects back but for the offset.
+/// Builds a test record whose key, value and headers vary with `number`. The offset is unset.
 fn record(number: usize) -> Record {
     let key = match number % 3 {
         0 => None,
@@ -46,7 +42,7 @@ fn record(number: usize) -> Record {
     }
 }
 
-/// Offsets by record number, as acknowledged.
+/// The acknowledged offset of each record, indexed by record number.
 struct Reports(Mutex<Vec<Option<i64>>>);
 
 impl ClientContext for Reports {}
@@ -64,13 +60,13 @@ impl ProducerContext for Reports {
     }
 }
 
-/// Sends `records` with acks=all; where each was acknowledged.
+/// Sends `records` with acks=all, and returns their acknowledged offsets.
 fn produce(bootstrap: &str, compression: &str, records: &[Record]) -> Vec<i64> {
     let reports = Reports(Mutex::new(vec![None; records.len()]));
     let producer: BaseProducer<Reports> = client_config(bootstrap)
         .set("acks", "all")
         .set("compression.type", compression)
-        .set("message.timeout.ms", "30000")
+        .set("message.timeout.ms", "120000")
         .create_with_context(reports)
         .unwrap();
     for (number, record) in records.iter().enumerate() {
@@ -91,7 +87,7 @@ fn produce(bootstrap: &str, compression: &str, records: &[Record]) -> Vec<i64> {
         message.payload = record.value.as_ref();
         producer.send(message).map_err(|(error, _)| error).unwrap();
     }
-    producer.flush(s(60)).unwrap();
+    producer.flush(WAIT_LIMIT).unwrap();
     let offsets = producer.context().0.lock().unwrap();
     offsets
         .iter()
@@ -99,7 +95,7 @@ fn produce(bootstrap: &str, compression: &str, records: &[Record]) -> Vec<i64> {
         .collect()
 }
 
-/// `records` where they were acknowledged.
+/// Returns copies of `records` that have the given offsets.
 fn at_offsets(records: &[Record], offsets: &[i64]) -> Vec<Record> {
     let pairs = records.iter().zip(offsets);
     pairs
@@ -138,7 +134,7 @@ fn ten_thousand_records_are_committed_and_read_back_exactly_and_in_order() -> Te
         let verified = quorate(
             &["log".as_ref(), "verify".as_ref(), dir.as_os_str()],
             "",
-            s(20),
+            WAIT_LIMIT,
         );
         verified.expect_success();
     }
@@ -147,7 +143,7 @@ fn ten_thousand_records_are_committed_and_read_back_exactly_and_in_order() -> Te
 
 #[test]
 fn compressed_batches_are_kept_as_sent_and_offsets_out_of_range_are_said_to_be() -> TestResult {
-    let voters = voters(3).start()?;
+    let mut voters = voters(3).start()?;
     let records: Vec<Record> = (0..500).map(record).collect();
     let offsets = produce(&voters.bootstrap(), "snappy", &records);
     assert_eq!(
@@ -157,18 +153,8 @@ fn compressed_batches_are_kept_as_sent_and_offsets_out_of_range_are_said_to_be()
 
     let bootstrap = voters.bootstrap();
     let tail = ["tail", "--json", "--bootstrap-server", &bootstrap];
-    let told = quorate(&tail, "", s(20)).expect_success();
+    let told = quorate(&tail, "", WAIT_LIMIT).expect_success();
     assert_eq!(told.lines().count(), records.len());
-    let dir = voters.log_dir(1);
-    let dump = ["log".as_ref(), "dump".as_ref(), "--records".as_ref()];
-    let dump = quorate(&[&dump[..], &[dir.as_os_str()]].concat(), "", s(20)).expect_success();
-    assert!(dump.contains(", snappy"), "nothing was compressed");
-    let is_record = |line: &&str| line.starts_with("  ");
-    let controls = dump.matches("LEADER_CHANGE").count();
-    assert_eq!(
-        dump.lines().filter(is_record).count(),
-        records.len() + controls
-    );
 
     let from = offsets[250];
     let consumer = consumer_from(&voters.bootstrap(), from);
@@ -184,10 +170,26 @@ fn compressed_batches_are_kept_as_sent_and_offsets_out_of_range_are_said_to_be()
         error.contains("AutoOffsetReset") || error.contains("out of range"),
         "{error}"
     );
+    // The followers stop first, so that no election appends another control record.
+    let leader = voters.leader()?.leader_id;
+    for id in voters.others(leader).into_iter().chain([leader]) {
+        voters.stop(id)?;
+    }
+    let dir = voters.log_dir(leader);
+    let dump = ["log".as_ref(), "dump".as_ref(), "--records".as_ref()];
+    let dump = quorate(&[&dump[..], &[dir.as_os_str()]].concat(), "", WAIT_LIMIT).expect_success();
+    assert!(dump.contains(", snappy"), "nothing was compressed");
+    let is_record = |line: &&str| line.starts_with("  ");
+    // Every offset before the first produced record holds a control record.
+    let controls = usize::try_from(offsets[0])?;
+    assert_eq!(
+        dump.lines().filter(is_record).count(),
+        records.len() + controls
+    );
     Ok(())
 }
 
-/// librdkafka compresses with lz4 only for servers that name coordinators of groups.
+/// librdkafka uses lz4 only if the server supports the FindCoordinator API.
 #[test]
 fn lz4_batches_are_kept_as_sent_and_read_back() -> TestResult {
     let voters = voters(1).start()?;
@@ -199,14 +201,14 @@ fn lz4_batches_are_kept_as_sent_and_read_back() -> TestResult {
     );
     let dir = voters.log_dir(1);
     let dump = ["log".as_ref(), "dump".as_ref(), dir.as_os_str()];
-    let dump = quorate(&dump, "", s(20)).expect_success();
+    let dump = quorate(&dump, "", WAIT_LIMIT).expect_success();
     assert!(dump.contains(", lz4"), "nothing was compressed");
     Ok(())
 }
 
-/// Offset of the first record that comes, or the first error.
+/// Returns the offset of the first record that the consumer receives, or its first error.
 fn first_message(consumer: &BaseConsumer) -> Result<i64, String> {
-    let polled = wait_for("a record or an error", s(20), || {
+    let polled = wait_for("a record or an error", || {
         consumer.poll(std::time::Duration::from_millis(100))
     });
     polled
@@ -221,7 +223,7 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
     let at = ["--bootstrap-server", bootstrap.as_str()];
 
     let append = |more: &[&str], lines: &str| {
-        let finished = quorate(&[&["append"], &at[..], more].concat(), lines, s(30));
+        let finished = quorate(&[&["append"], &at[..], more].concat(), lines, WAIT_LIMIT);
         offsets_of(&finished.expect_success())
     };
     let plain = append(&[], "one\ntwo\nthree\n");
@@ -237,7 +239,7 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
         .zip(["one", "two", "three", "four", "five", "six", "seven"])
         .map(|(offset, value)| (*offset, value, (value == "four").then_some("k")))
         .collect();
-    let tailed = quorate(&[&["tail", "--json"], &at[..]].concat(), "", s(30)).expect_success();
+    let tailed = quorate(&[&["tail", "--json"], &at[..]].concat(), "", WAIT_LIMIT).expect_success();
     let tailed: Vec<Value> = tailed
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -252,7 +254,12 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
     assert_eq!(seen, expected);
 
     let from = offsets[5].to_string();
-    let text = quorate(&[&["tail", "--from", &from], &at[..]].concat(), "", s(30)).expect_success();
+    let text = quorate(
+        &[&["tail", "--from", &from], &at[..]].concat(),
+        "",
+        WAIT_LIMIT,
+    )
+    .expect_success();
     let lines: Vec<&str> = text.lines().collect();
     assert!(
         lines.len() == 2 && lines[0].contains("six") && lines[1].contains("seven"),
@@ -275,7 +282,7 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
     Ok(())
 }
 
-/// The first number of each line that `append` prints.
+/// Parses the offset from each line that `quorate append` has printed.
 fn offsets_of(printed: &str) -> Vec<i64> {
     let number = |line: &str| -> i64 {
         let digits = line
@@ -290,19 +297,19 @@ fn offsets_of(printed: &str) -> Vec<i64> {
 
 #[test]
 fn admin_client_with_idle_connections_finds_the_successor_of_a_dead_leader() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let admin: AdminClient<_> = client_config(&voters.bootstrap())
         .set("enable.sparse.connections", "false")
         .create()?;
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let options = AdminOptions::new().request_timeout(Some(s(1)));
     let wait_for_response = |what: &str, resource: ResourceSpecifier<'_>| {
-        wait_for(what, s(30), || {
+        wait_for(what, || {
             let call = admin.describe_configs([&resource], &options);
             runtime.block_on(call).ok()?.pop()?.ok()
         })
     };
-    // A connection that it opens later would bring it the new leader.
+    // Connect to every node now, because a later connection would also refresh the metadata.
     for id in 1..=3 {
         wait_for_response("each node", ResourceSpecifier::Broker(id));
     }

@@ -1,14 +1,10 @@
-//! Who may say what where: raft's own requests and a replica's Fetch on controller listeners only,
-//! and a quorum for trying out on this machine alone.
+//! Tests which requests each kind of listener accepts, and which addresses clients are told. Raft
+//! requests and replica fetches count only on controller listeners.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::stranger::{Stranger, frame};
-use common::{
-    Dev, PROBE_VALUE, RawClient, TOPIC, TestResult, batch, call, quorate, s, scratch_dir, voters,
-    wait_for,
+use crate::common::stranger::{Stranger, frame};
+use crate::common::{
+    Dev, FailureDetection, PROBE_VALUE, RawClient, TOPIC, TestResult, WAIT_LIMIT, batch, call,
+    fault_voters, fixed_voters, pause, quorate, scratch_dir, voters, wait_for,
 };
 use quorate_client::access::ask;
 use quorate_raft::{Epoch, Offset};
@@ -24,10 +20,11 @@ use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// The usual id of the log's topic.
+/// The default id of the log's topic.
 const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 
-/// A Fetch as voter `id` sends it, which acknowledges everything below `end`.
+/// Builds a Fetch request from voter `id` that acknowledges all offsets below `end`. It has no
+/// directory id, so it can only pass for a fixed voter.
 fn replica_fetch(version: i16, id: i32, epoch: Epoch, end: i64) -> ApiRequest {
     let mut request = FetchRequest {
         replica_state: ReplicaState {
@@ -78,7 +75,7 @@ fn raft_requests_on_a_client_listener_cost_their_sender_the_connection() -> Test
         let mut stranger = Stranger::connect(&address);
         stranger.send(&frame);
         assert!(stranger.is_ended(), "{:?} was taken", request.api());
-        // The same bytes are heard where they belong.
+        // The controller listener accepts the same bytes.
         let mut peer = Stranger::connect(&voters.peer_address(before.leader_id));
         peer.send(&frame);
         assert!(peer.receive().is_ok(), "{:?} was refused", request.api());
@@ -92,12 +89,12 @@ fn raft_requests_on_a_client_listener_cost_their_sender_the_connection() -> Test
 
 #[test]
 fn a_fetch_in_a_voters_name_on_a_client_listener_moves_no_high_watermark() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).start()?;
     let before = voters.leader()?;
     let leader = before.leader_id;
     let others = voters.others(leader);
     voters.kill_all(&others)?;
-    // It leads until it has missed its followers for long enough; what comes now can't commit.
+    // The node still leads, but it cannot commit anything without its followers.
     let address = voters.address(leader);
     let mut producer = RawClient::connect(&address).expect("a connection");
     producer.send_produce(&batch(PROBE_VALUE)).expect("sent");
@@ -114,6 +111,7 @@ fn a_fetch_in_a_voters_name_on_a_client_listener_moves_no_high_watermark() -> Te
             );
         }
     }
+    producer.wait_for_responses(WAIT_LIMIT)?;
     let answer = producer.receive_produce();
     assert!(
         answer.as_ref().is_ok_and(|produced| produced.error != 0),
@@ -124,7 +122,7 @@ fn a_fetch_in_a_voters_name_on_a_client_listener_moves_no_high_watermark() -> Te
 
 #[test]
 fn replica_fetch_on_a_controller_listener_counts_as_an_acknowledgement() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).start()?;
     let before = voters.leader()?;
     let leader = before.leader_id;
     let others = voters.others(leader);
@@ -135,8 +133,8 @@ fn replica_fetch_on_a_controller_listener_counts_as_an_acknowledgement() -> Test
     let mut peer = Stranger::connect(&voters.peer_address(leader));
     let end = before.high_watermark.0 + 1;
     let forged = replica_fetch(17, others[0], before.leader_epoch, end);
-    // The Produce may still be on its way, and with it the record that the Fetch acknowledges.
-    wait_for("a commit on a voter's word", s(2), || {
+    // The leader may not have appended the record that this Fetch acknowledges yet.
+    wait_for("a commit on a voter's word", || {
         let (error, high_watermark) = partition(peer.ask(17, &forged).expect("an answer"));
         (error == 0 && high_watermark == end).then_some(())
     });
@@ -167,7 +165,7 @@ fn dev_listens_on_loopback_only() -> TestResult {
     Ok(())
 }
 
-/// Addresses, in the kernel's hexadecimal, that somebody listens on with this port.
+/// Returns the local addresses that listen on `port`, in the hexadecimal format of `/proc/net`.
 fn listening_on(port: u16) -> Vec<String> {
     let mut found = Vec::new();
     for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
@@ -183,7 +181,7 @@ fn listening_on(port: u16) -> Vec<String> {
     found
 }
 
-/// Version 0 asks for all topics with an empty list, later ones with null.
+/// Metadata version 0 requests all topics with an empty list, and later versions with null.
 #[test]
 fn metadata_of_no_topics_names_none() -> TestResult {
     let voters = voters(1).start()?;
@@ -225,10 +223,10 @@ fn metadata_finds_the_topic_by_its_id_beside_an_empty_name() -> TestResult {
     Ok(())
 }
 
-/// Producers would append to the other cluster, and it would acknowledge their records.
+/// Otherwise producers would append to the other cluster, which would acknowledge their records.
 #[test]
 fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     voters.stop_all()?;
     fs::remove_dir_all(voters.data_dir(1))?;
     let alone = format!(
@@ -246,13 +244,14 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
         "--flush-method",
         "dsync",
     ];
-    quorate(&format, "", s(30)).expect_success();
+    quorate(&format, "", WAIT_LIMIT).expect_success();
     (1..=3).try_for_each(|id| voters.start(id))?;
-    wait_for("a voter meets the other cluster", s(30), || {
+    wait_for("a voter meets the other cluster", || {
         let logs = voters.log(2) + &voters.log(3);
         let serves = |id| RawClient::connect(&voters.address(id)).is_ok();
         (logs.contains("another cluster") && serves(2) && serves(3)).then_some(())
     });
+    // The nodes keep reconnecting to that address, so sample their metadata at a steady pace.
     for _ in 0..40 {
         for id in [2, 3] {
             let response: MetadataResponse = call(voters.port(id), MetadataRequest::default());
@@ -261,9 +260,9 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
                 "{response:?}"
             );
         }
-        common::pause(Duration::from_millis(50));
+        pause(Duration::from_millis(50));
     }
-    // The other cluster's only voter would report that it leads.
+    // If the command reached the other cluster, node 6 would report that it already leads.
     let address = voters.address(2);
     let transfer = |to| {
         quorate(
@@ -276,7 +275,7 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
                 to,
             ],
             "",
-            s(30),
+            WAIT_LIMIT,
         )
     };
     assert!(!transfer("6").status.success());
@@ -284,7 +283,7 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
     Ok(())
 }
 
-/// A node of another cluster may have the id of an observer.
+/// A node of another cluster may have the same id as an observer.
 #[test]
 fn introduction_alone_gives_clients_no_address() -> TestResult {
     let voters = voters(3).start()?;
@@ -293,9 +292,9 @@ fn introduction_alone_gives_clients_no_address() -> TestResult {
         node_id: 7,
         start_id: 1,
         host: "127.0.0.1".to_owned(),
-        port: 1,
+        port: voters.free_port(0),
         client_host: "127.0.0.1".to_owned(),
-        client_port: 2,
+        client_port: voters.free_port(1),
         ..Default::default()
     };
     let request = ApiVersionsRequest {
@@ -315,10 +314,10 @@ fn introduction_alone_gives_clients_no_address() -> TestResult {
     Ok(())
 }
 
-/// Another cluster may take the port.
+/// Another cluster may reuse the port of the removed listener.
 #[test]
 fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
-    let mut voters = voters(3).format()?;
+    let mut voters = fault_voters(3).configure()?;
     let ports = [1, 2, 3].map(|id| voters.port(id));
     let listeners = |voters: &Voters, id: i32, count| {
         let port = ports[id as usize - 1];
@@ -331,11 +330,11 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
     };
     for id in 1..=3 {
         voters.set(id, &listeners(&voters, id, 3))?;
-        voters.start(id)?;
     }
+    voters.start_all()?;
     let (port, controller) = (voters.port(1), voters.peer_address(1));
     let wait_until_listed = |host: &str, is_listed: bool| {
-        wait_for("node 1 knows the listeners of node 3", s(30), || {
+        wait_for("node 1 knows the listeners of node 3", || {
             let request = MetadataRequest::default().into();
             let response = ask(&(host.to_owned(), port), &request, &Default::default());
             let Ok(ApiResponse::Metadata(response)) = response else {
@@ -349,7 +348,7 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
             (has(3) == is_listed).then_some(())
         });
     };
-    // A leader whose first listener is TWO must not name that one for the others.
+    // A node whose first listener is TWO must not report TWO as the default of the other nodes.
     voters.kill(3)?;
     let client = format!("CLIENT://{},", voters.address(3));
     voters.set(3, &listeners(&voters, 3, 3).replace(&client, ""))?;
@@ -358,7 +357,7 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
         "127.0.0.1".to_owned(),
         voters.peer_address(3).parse::<SocketAddr>()?.port(),
     );
-    let second = wait_for("node 3 knows node 2", s(60), || {
+    let second = wait_for("node 3 knows node 2", || {
         let request = DescribeClusterRequest::default().into();
         let ApiResponse::DescribeCluster(all) =
             ask(&address, &request, &Default::default()).ok()?
@@ -383,8 +382,11 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
             "--bootstrap-controller",
             &controller,
         ];
-        wait_for("node 3 leads", s(60), || {
-            quorate(&transfer, "", s(60)).status.success().then_some(())
+        wait_for("node 3 leads", || {
+            quorate(&transfer, "", WAIT_LIMIT)
+                .status
+                .success()
+                .then_some(())
         });
         wait_until_listed(host, false);
     }

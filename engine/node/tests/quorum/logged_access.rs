@@ -1,18 +1,20 @@
-//! Users and rules in the log, with real processes.
+//! Tests users and ACL rules that are stored in the log, and the switch from files to the log.
 
-#![allow(clippy::disallowed_methods)] // times of the harness
+#![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Finished, PASSWORD, QUORATE, Secured, Started, TOPIC, TestResult, USER, Way, assert_refused,
-    call, get, pause, quorate, read_all, run, s, scratch_dir, voters, wait_for, wait_for_log,
+    FailureDetection, Finished, PASSWORD, QUORATE, Secured, Started, TOPIC, TestResult, USER,
+    WAIT_LIMIT, Way, assert_refused, call, fault_voters, get, quorate, read_all, run, s,
+    scratch_dir, voters, wait_for,
 };
-use crate::histories::format_anew;
-use crate::older_releases::{THIRD, release, switch};
-use crate::restoring::{SMALL, ask, compact_past, restore, save, upgrade};
+use crate::quorum::histories::format_anew;
+use crate::quorum::older_releases::{THIRD, release, switch, voters_running};
+use crate::quorum::restoring::{SMALL, ask, compact_past, restore, save, upgrade};
 use quorate_client::access::{exactly, list_rules, list_users};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_security::{ClientSecurity, Credential, Hash, Rule, parse_rules};
+use quorate_testbed::VotersBuilder;
 use quorate_wire::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use quorate_wire::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
 use quorate_wire::describe_acls::DescribeAclsResponse;
@@ -30,18 +32,25 @@ use std::{fs, io, thread};
 const SCRAM: Way = Way::Login("SCRAM-SHA-256");
 const ANY_OPERATION: i8 = 1;
 
-fn switched(count: u16, settings: &str) -> TestResult<Secured> {
-    let secured = Secured::of(voters(count).setting(settings))?;
+/// Starts a secured quorum, and moves its users and rules into the log.
+fn switched(voters: VotersBuilder) -> TestResult<Secured> {
+    let secured = Secured::of(voters)?;
     secured.switch();
     Ok(secured)
 }
 
 fn connect_to(address: &str, security: &ClientSecurity) -> io::Result<BlockingClient> {
     let (host, port) = address.rsplit_once(':').expect("a port");
-    BlockingClient::connect(host, port.parse().expect("a port"), "test", s(20), security)
+    BlockingClient::connect(
+        host,
+        port.parse().expect("a port"),
+        "test",
+        WAIT_LIMIT,
+        security,
+    )
 }
 
-/// A connection of the user at one node.
+/// Connects to node `id` and logs in as the test user.
 fn log_in(secured: &Secured, id: i32) -> io::Result<BlockingClient> {
     let security = secured.security(SCRAM).expect("the settings");
     connect_to(&secured.voters.listener(id, SCRAM.listener()), &security)
@@ -51,13 +60,13 @@ fn is_open(client: &mut BlockingClient) -> bool {
     client.ask(&MetadataRequest::default().into()).is_ok()
 }
 
-/// Whether the node tells the user that its password is wrong.
-fn is_told_off(secured: &Secured, id: i32) -> bool {
+/// Returns whether node `id` rejects the credentials of the test user.
+fn is_login_refused(secured: &Secured, id: i32) -> bool {
     log_in(secured, id).is_err_and(|error| error.to_string().contains("refuses the login"))
 }
 
 fn command(secured: &Secured, words: &[&str], input: &str) -> Finished {
-    run(secured.voters.client(words), input, s(60))
+    run(secured.voters.client(words), input, WAIT_LIMIT)
 }
 
 fn create(secured: &Secured, creations: Vec<AclCreation>) -> TestResult<Vec<ErrorCode>> {
@@ -77,16 +86,16 @@ fn rules(text: &str) -> Vec<AclCreation> {
 
 #[test]
 fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult {
-    let mut secured = switched(3, "")?;
+    let mut secured = Secured::switched(3)?;
     secured.voters.stop(3)?;
     let mut open = [log_in(&secured, 1)?, log_in(&secured, 2)?];
-    // A new password ends no connection, but a new user with the old name does.
+    // A password change keeps connections open, but removing and recreating the user closes them.
     command(&secured, &["user", "add", USER], PASSWORD).expect_success();
     assert!(open.iter_mut().all(is_open));
     command(&secured, &["user", "remove", USER], "").expect_success();
     command(&secured, &["user", "add", USER], "another").expect_success();
     for id in [1, 2] {
-        wait_for_log(&secured.voters, id, &["was removed"]);
+        secured.voters.wait_for_log(id, &["was removed"]);
     }
     assert!(!open.iter_mut().any(is_open));
     assert_refused(
@@ -96,15 +105,15 @@ fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult 
 
     secured.voters.kill_all(&[1, 2])?;
     secured.voters.start(3)?;
-    let mut admin = wait_for("the node's port", s(30), || {
+    let mut admin = wait_for("the node's port", || {
         connect_to(&secured.voters.address(3), &ClientSecurity::default()).ok()
     });
     assert!(is_open(&mut admin), "a super user gets in");
-    assert!(log_in(&secured, 3).is_err() && !is_told_off(&secured, 3));
+    assert!(log_in(&secured, 3).is_err() && !is_login_refused(&secured, 3));
     secured.voters.start(1)?;
-    wait_for("the refusal", s(30), || {
+    wait_for("the refusal", || {
         assert!(log_in(&secured, 3).is_err());
-        is_told_off(&secured, 3).then_some(())
+        is_login_refused(&secured, 3).then_some(())
     });
     Ok(())
 }
@@ -114,11 +123,11 @@ fn node_that_has_only_heard_of_the_switch_does_not_go_by_its_files() -> TestResu
     let mut secured = Secured::of(voters(2))?;
     secured.voters.append("it has a log\n")?;
     secured.voters.kill_all(&[1, 2])?;
-    // As after a kill between the first response of a leader and the records of the import.
+    // Simulate a crash after the node has learned of the switch, but before it fetched the import.
     fs::write(secured.voters.data_dir(1).join("quorate-switched"), "")?;
     let admits_alone = |secured: &mut Secured, id: i32| -> TestResult<bool> {
         secured.voters.start(id)?;
-        wait_for("the node's port", s(30), || {
+        wait_for("the node's port", || {
             let mut admin = connect_to(&secured.voters.address(id), &Default::default()).ok()?;
             is_open(&mut admin).then_some(())
         });
@@ -140,13 +149,13 @@ fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
     let last = format!("allow ALL topic * {USER}");
     command(&secured, &["acl", "remove", &last], "").expect_success();
     let remedy = "allow ALL topic * User:*";
-    wait_for_log(&secured.voters, 1, &["the last rule", remedy]);
+    secured.voters.wait_for_log(1, &["the last rule", remedy]);
     let settings = secured.settings_file(SCRAM)?.display().to_string();
     let append = |secured: &Secured| {
         let servers = secured.bootstrap(SCRAM);
         let words = ["append", "--bootstrap-server", &servers];
         let words = [&words[..], &["--command-config", &settings]].concat();
-        quorate(&words, "line\n", s(60))
+        quorate(&words, "line\n", WAIT_LIMIT)
     };
     assert_refused(&append(&secured), &["AUTHORIZATION_FAILED"]);
     secured.voters.stop(1)?;
@@ -159,11 +168,12 @@ fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
 
 #[test]
 fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestResult {
-    let secured = switched(3, "")?;
+    let secured = Secured::switched(3)?;
     let epoch = secured.voters.leader()?.leader_epoch;
     let port = secured.voters.port(secured.voters.leader()?.leader_id);
     let ports = Vec::from_iter(secured.voters.ids().map(|id| secured.voters.port(id)));
     let stale = AtomicUsize::new(0);
+    let checked = AtomicUsize::new(0);
     let change = |name: String| {
         let request = CreateAclsRequest {
             creations: rules(&format!("allow READ topic * {name}")),
@@ -171,12 +181,13 @@ fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestRe
         };
         let began = Instant::now();
         let response: CreateAclsResponse = call(port, request);
-        // The leader waits only so long for a slow voter.
+        // The leader's wait for slow voters is limited, so only a quick response promises anything.
         let has_waited = response.results[0].error_code.is_none() && began.elapsed() < s(1) / 2;
         for port in ports.iter().filter(|_| has_waited) {
             let listed: DescribeAclsResponse = call(*port, list_rules());
             let mut all = listed.resources.iter().flat_map(|it| &it.acls);
             let is_listed = all.any(|it| it.principal == format!("User:{name}"));
+            checked.fetch_add(1, Ordering::Relaxed);
             stale.fetch_add(usize::from(!is_listed), Ordering::Relaxed);
         }
     };
@@ -186,13 +197,14 @@ fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestRe
         }
     });
     let has_elected = secured.voters.leader()?.leader_epoch != epoch;
+    assert!(checked.into_inner() > 0, "no response was quick enough");
     assert!(stale.into_inner() == 0 || has_elected);
     Ok(())
 }
 
 #[test]
 fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
-    let mut secured = switched(3, "")?;
+    let mut secured = switched(fault_voters(3))?;
     let old = secured.voters.leader()?.leader_id;
     let others = secured.voters.others(old);
     let mut open = [log_in(&secured, others[0])?, log_in(&secured, others[1])?];
@@ -200,12 +212,12 @@ fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
     secured.voters.append("after the election\n")?;
     assert!(open.iter_mut().all(is_open));
     secured.voters.kill(others[1])?;
-    wait_for("the end", s(40), || (!is_open(&mut open[0])).then_some(()));
+    wait_for("the end", || (!is_open(&mut open[0])).then_some(()));
     let ready = get(&secured.voters.admin_address(others[0]), "/readyz?verbose")?;
     assert!(ready.body.contains("only nodes and super users"));
     secured.voters.start(old)?;
-    wait_for("a login", s(40), || {
-        assert!(!is_told_off(&secured, others[0]));
+    wait_for("a login", || {
+        assert!(!is_login_refused(&secured, others[0]));
         log_in(&secured, others[0]).ok()
     });
     Ok(())
@@ -213,7 +225,7 @@ fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
 
 #[test]
 fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResult {
-    let mut secured = switched(1, "allow.everyone.if.no.acl.found=false")?;
+    let mut secured = switched(voters(1).setting("allow.everyone.if.no.acl.found=false"))?;
     command(&secured, &["acl", "add", "allow READ topic * hidden"], "").expect_success();
     secured.voters.append("record\n")?;
     let has_secret = |bytes: &[u8]| {
@@ -234,9 +246,9 @@ fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResu
         }],
         ..Default::default()
     };
-    // From memory, and after a restart from the disk.
+    // The first round reads from memory. The second follows a restart, so it reads from the disk.
     for _ in 0..2 {
-        let read = wait_for("the records", s(30), || {
+        let read = wait_for("the records", || {
             let response = log_in(&secured, 1).ok()?.ask(&fetch.clone().into()).ok()?;
             let ApiResponse::Fetch(response) = response else {
                 panic!("{response:?}")
@@ -252,7 +264,7 @@ fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResu
     let (whole, partial) = (secured.file("whole"), secured.file("partial"));
     save(&secured.voters, &whole);
     let by_reader = secured.client(SCRAM, &["snapshot", "save", &partial.to_string_lossy()])?;
-    let said = run(by_reader, "", s(60)).expect_success();
+    let said = run(by_reader, "", WAIT_LIMIT).expect_success();
     assert!(said.contains("users and rules: not in this file"), "{said}");
     assert!(has_secret(&fs::read(&whole)?) && !has_secret(&fs::read(&partial)?));
 
@@ -261,18 +273,18 @@ fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResu
         said.contains("3 rules and 1 users") && said.contains(USER),
         "{said}"
     );
-    run(secured.client(SCRAM, &["append"])?, "more\n", s(60)).expect_success();
+    run(secured.client(SCRAM, &["append"])?, "more\n", WAIT_LIMIT).expect_success();
     (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
     let said = restore(&mut secured.voters, &partial)?;
     assert!(said.contains("without its users and rules"), "{said}");
     let tail = secured.client(Way::Certificate, &["tail"])?;
-    assert_refused(&run(tail, "", s(60)), &["AUTHORIZATION_FAILED"]);
+    assert_refused(&run(tail, "", WAIT_LIMIT), &["AUTHORIZATION_FAILED"]);
     Ok(())
 }
 
 #[test]
 fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> TestResult {
-    let mut secured = Secured::format(voters(2))?;
+    let mut secured = Secured::format(voters(2).detection(FailureDetection::Fixed))?;
     let write = |secured: &Secured, id: i32, rules: &str| -> TestResult {
         Ok(fs::write(
             secured.voters.data_dir(id).join("acls.txt"),
@@ -298,7 +310,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
             &format!("allow ALL cluster * localhost\n{right}\n{rules}"),
         )?;
         secured.voters.signal(2, Signal::HUP)?;
-        wait_for_log(&secured.voters, 2, &[words]);
+        secured.voters.wait_for_log(2, &[words]);
         Ok(())
     };
     let long = format!(
@@ -310,18 +322,16 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     set_rules("allow READ topic * eve\n", "3 rules")?;
     assert_refused(&try_switch(), &["the voters differ", "[1]", "[2]"]);
     command(&secured, &["acl", "add", "allow READ topic * eve"], "").expect_success();
-    // It also refuses an edit that the node has not loaded yet.
+    // The switch also refuses an edit that the node has not loaded yet.
     let rules_of_two = secured.voters.data_dir(2).join("acls.txt");
     let loaded = fs::read_to_string(&rules_of_two)?;
     fs::write(&rules_of_two, format!("{loaded}allow READ topic * late\n"))?;
     assert_refused(&try_switch(), &["nothing was switched"]);
     fs::write(&rules_of_two, loaded)?;
-    wait_for("the switch", s(30), || {
-        try_switch().status.success().then_some(())
-    });
+    wait_for("the switch", || try_switch().status.success().then_some(()));
     assert!(try_switch().expect_success().contains("already"));
 
-    // No record stops a node, and no change of a file goes unnoticed.
+    // Rules that would lock out a node are refused, and later edits of the files are reported.
     for stops in [
         "deny ALL cluster * User:*",
         "deny CLUSTER_ACTION cluster * localhost",
@@ -336,19 +346,19 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
         &["CLUSTER_ACTION"],
     );
     let dir = secured.voters.data_dir(2);
-    // It is empty until the node has the import.
-    wait_for("the marker", s(30), || {
+    // The marker file is empty until the node has applied the import.
+    wait_for("the marker", || {
         let marker = fs::metadata(dir.join("quorate-switched")).ok();
         marker.filter(|marker| marker.len() > 0)
     });
     let file = dir.join("users.txt").display().to_string();
-    let by_file = quorate(&["user", "remove", USER, "--file", &file], "", s(20));
+    let by_file = quorate(&["user", "remove", USER, "--file", &file], "", WAIT_LIMIT);
     assert_refused(&by_file, &["keeps users and rules in its log"]);
     set_rules("", "differ in rule `allow READ topic * User:eve`")?;
     secured.voters.append("it replicates\n")?;
     assert_refused(&try_switch(), &["nothing was imported", "Node 2"]);
 
-    // One of the rules that this filter matches is that of the nodes.
+    // This filter also matches the rule that the nodes need.
     let listed = ask(&secured.voters, &["acl", "list"]);
     let mut filter = exactly(&rules(right)[0]);
     filter.operation = ANY_OPERATION;
@@ -363,7 +373,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     assert!(said.contains("this filter has removed nothing"), "{said}");
     assert_eq!(ask(&secured.voters, &["acl", "list"]), listed);
 
-    // The log has the right of this node, so it starts without its file.
+    // The node's permission is in the log, so the node starts without its ACL file.
     secured.voters.stop(2)?;
     fs::remove_file(rules_of_two)?;
     secured.voters.start(2)?;
@@ -373,7 +383,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
 
 #[test]
 fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
-    let secured = switched(1, "")?;
+    let secured = switched(voters(1))?;
     let mut client = log_in(&secured, 1)?;
     let mut is_denied = |group: &str| {
         let request = HeartbeatRequest {
@@ -403,14 +413,14 @@ fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
         "a removal gives no right"
     );
 
-    // Each of these would do something else than it says.
+    // These rules are refused because they would not have the effect that they suggest.
     let mut wrong = rules("allow ALTER cluster * eve\ndeny READ topic * \"ev*\"");
     wrong[0].resource_name = "staging".to_owned();
     assert_eq!(create(&secured, wrong)?, [ErrorCode::INVALID_REQUEST; 2]);
     Ok(())
 }
 
-/// The CPU time of the thread that lists users and rules.
+/// Returns the CPU time, in clock ticks, of the thread that lists users and rules.
 fn ticks_of_lists(process: impl Display) -> u64 {
     let threads = fs::read_dir(format!("/proc/{process}/task")).expect("a process");
     let mut stats = threads.filter_map(|it| fs::read_to_string(it.ok()?.path().join("stat")).ok());
@@ -422,7 +432,7 @@ fn ticks_of_lists(process: impl Display) -> u64 {
 
 #[test]
 fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
-    let mut secured = Secured::format(voters(3).setting(SMALL))?;
+    let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed).setting(SMALL))?;
     let credential = Credential::of_password(Hash::Sha256, "secret");
     let read = |name: &str| fs::read_to_string(secured.voters.data_dir(1).join(name));
     let (mut users, mut lines) = (read("users.txt")?, read("acls.txt")?);
@@ -451,10 +461,11 @@ fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
         &["quorum", "policy", "--set", "cleanup.policy=compact"],
     );
     compact_past(&secured.voters, secured.voters.leader()?.high_watermark.0);
-    secured.voters.kill(3)?;
-    format_anew(&secured.voters, 3, &[]);
-    secured.voters.start(3)?;
-    let mut client = wait_for("a login", s(90), || log_in(&secured, 3).ok());
+    let wiped = secured.voters.leader()?.leader_id % 3 + 1;
+    secured.voters.kill(wiped)?;
+    format_anew(&secured.voters, wiped, &[]);
+    secured.voters.start(wiped)?;
+    let mut client = wait_for("a login", || log_in(&secured, wiped).ok());
     let ApiResponse::DescribeUserScramCredentials(listed) = client.ask(&list_users())? else {
         panic!("another response")
     };
@@ -478,7 +489,7 @@ fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
     Ok(())
 }
 
-/// Ends the threads of a load, also if its test fails.
+/// A guard that stops the load threads when it is dropped, even if the test fails.
 struct EndOfLoad<'a>(&'a AtomicBool);
 
 impl Drop for EndOfLoad<'_> {
@@ -489,7 +500,7 @@ impl Drop for EndOfLoad<'_> {
 
 #[test]
 fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> TestResult {
-    let mut secured = Secured::of(voters(3).program(release(THIRD)))?;
+    let mut secured = Secured::of(voters_running(release(THIRD)))?;
     let stranger = secured.settings(SCRAM).replace(PASSWORD, "wrong");
     fs::write(secured.file("stranger"), stranger)?;
     let (servers, own) = (secured.bootstrap(SCRAM), secured.settings_file(SCRAM)?);
@@ -499,7 +510,7 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
             "{words} --bootstrap-server {servers} --command-config {}",
             settings.display()
         );
-        quorate(&Vec::from_iter(words.split(' ')), "line\n", s(60))
+        quorate(&Vec::from_iter(words.split(' ')), "line\n", WAIT_LIMIT)
     };
     let backup = secured.file("backup").display().to_string();
     let save = ["snapshot", "save", &backup];
@@ -520,9 +531,9 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
         });
         let wait_for_load = || {
             let before = appended.load(Ordering::Acquire);
-            while appended.load(Ordering::Acquire) < before + 3 && !load.is_finished() {
-                pause(s(1) / 50);
-            }
+            wait_for("three more appends", || {
+                (appended.load(Ordering::Acquire) >= before + 3 || load.is_finished()).then_some(())
+            });
         };
         for id in 1..=3 {
             wait_for_load();
@@ -532,7 +543,7 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
                 "--bootstrap-server",
                 &secured.voters.bootstrap(),
             ];
-            let early = quorate(&early, "", s(60));
+            let early = quorate(&early, "", WAIT_LIMIT);
             assert_refused(&early, &["before 0.4.0"]);
             switch(&mut secured.voters, id, Path::new(QUORATE))?;
         }
@@ -543,15 +554,17 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
     })?;
     assert!(read_all(&secured.voters.bootstrap()).len() >= appended.into_inner());
 
-    // The command of the third release would leave the users out. Its earlier file stays as it is.
+    // A backup by the third release would omit the users. It is refused, and the old file is kept.
     let saved = fs::read(&backup)?;
     assert_refused(&command(&secured, &save, ""), &["POLICY_VIOLATION"]);
     assert_eq!(fs::read(&backup)?, saved);
     let leader = secured.voters.leader()?.leader_id;
-    wait_for_log(&secured.voters, leader, &["a backup is refused"]);
+    secured
+        .voters
+        .wait_for_log(leader, &["a backup is refused"]);
     command(&secured, &["group", "list"], "").expect_success();
     let servers = ["--bootstrap-server", &secured.voters.bootstrap()];
-    quorate(&[&save[..], &servers].concat(), "", s(60)).expect_success();
+    quorate(&[&save[..], &servers].concat(), "", WAIT_LIMIT).expect_success();
 
     secured.voters.stop(1)?;
     secured.voters.set_program(1, &release(THIRD));
@@ -579,7 +592,7 @@ fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult
         quorate(
             &["user", "add", user, "--file", &path("users.txt")],
             "first",
-            s(20),
+            WAIT_LIMIT,
         )
         .expect_success();
     }
@@ -599,11 +612,11 @@ fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult
             "{words} --bootstrap-server {server} --command-config {}",
             path("admin")
         );
-        quorate(&Vec::from_iter(words.split(' ')), input, s(60)).expect_success()
+        quorate(&Vec::from_iter(words.split(' ')), input, WAIT_LIMIT).expect_success()
     };
     client("admin", "first")?;
     assert!(as_admin("security switch", "").contains("already"));
-    // A node that is down keeps the old password of a super user in its file.
+    // A node that is down during the change keeps the super user's old password in its file.
     nodes.kill(2);
     as_admin("user add admin", "second");
     nodes.start_with(2, &["--config", &path("node")]);
@@ -618,13 +631,13 @@ fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult
             nodes.start_with(3, &["--config", &path("node")]);
         }
         let address = nodes.client(id);
-        nodes.wait("a login", s(60), || {
+        nodes.wait_for("a login", || {
             logs_in(&address, "app", "first").then_some(())
         });
         assert!(logs_in(&address, "admin", "second") && !logs_in(&address, "admin", "first"));
     }
 
-    // Only a super user changes a super user, and a new password in a file counts at once.
+    // Only a super user may change a super user. A new password in a file takes effect immediately.
     client("admin", "second")?;
     let as_user = |user: &str, words: &[&str]| {
         let place = [
@@ -633,7 +646,7 @@ fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult
             "--command-config",
             &path(user),
         ];
-        quorate(&[words, &place].concat(), "", s(60))
+        quorate(&[words, &place].concat(), "", WAIT_LIMIT)
     };
     as_user("admin", &["acl", "add", "allow ALL cluster * app"]).expect_success();
     assert_refused(
@@ -645,7 +658,12 @@ fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult
         &["its own login"],
     );
     let file = nodes.dir(2).join("users.txt").display().to_string();
-    quorate(&["user", "add", "admin", "--file", &file], "third", s(20)).expect_success();
+    quorate(
+        &["user", "add", "admin", "--file", &file],
+        "third",
+        WAIT_LIMIT,
+    )
+    .expect_success();
     nodes.wait_for_log(2, "differ in user \"admin\"");
     assert!(logs_in(&nodes.client(2), "admin", "third"));
     Ok(())

@@ -1,28 +1,29 @@
-//! The voters move to three other nodes and back, while clients append and nodes are killed.
+//! Reassigns the voters to three other nodes and back, while a client appends and nodes are killed.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+#![allow(clippy::disallowed_methods)] // These tests use real time.
 
-use crate::common;
-
-use common::{Background, Load, TestResult, pause, read_all, run, s, voters, wait_for};
+use crate::common::{
+    Background, Load, TestResult, WAIT_LIMIT, fault_voters, pause, read_all, run, wait_for,
+};
 use quorate_testbed::Voters;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Moves, unless `ROUNDS` says how many.
+/// The default number of reassignments. The environment variable `ROUNDS` overrides it.
 const ROUNDS: usize = 2;
-/// A client must not wait longer for an acknowledgement.
+/// The longest acceptable interval between two acknowledgements.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 fn rounds() -> usize {
     std::env::var("ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().expect("a number"))
 }
 
-/// The longest time without an acknowledgement, for a load of one producer.
+/// Starts a thread that measures the longest interval between two acknowledgements.
 fn longest_wait(acked: impl Fn() -> i64 + Send + 'static) -> Background<Duration> {
     Background::start(move |stop| {
         let (mut last, mut since, mut longest) = (acked(), Instant::now(), Duration::ZERO);
         while !stop.load(Ordering::Acquire) {
+            // This is the resolution of the measurement.
             pause(Duration::from_millis(2));
             let now = acked();
             if now != last {
@@ -34,7 +35,7 @@ fn longest_wait(acked: impl Fn() -> i64 + Send + 'static) -> Background<Duration
     })
 }
 
-/// Whether `id` leads, or has fetched from the leader since `since_ms`.
+/// Returns whether node `id` leads, or has fetched from the leader since `since_ms`.
 fn fetches(voters: &Voters, id: i32, since_ms: i64) -> bool {
     let Some(leader) = voters.try_leader() else {
         return false;
@@ -50,7 +51,7 @@ fn unix_ms() -> i64 {
     i64::try_from(now.expect("after 1970").as_millis()).expect("a time")
 }
 
-/// Whether these are the voters, and no reassignment is under way.
+/// Returns whether the voter set is `wanted` and no reassignment is in progress.
 fn are_voters(voters: &Voters, wanted: [i32; 3]) -> bool {
     let leader = voters.leader().expect("a leader");
     let found = leader.current_voters.iter().map(|one| one.replica_id);
@@ -60,9 +61,9 @@ fn are_voters(voters: &Voters, wanted: [i32; 3]) -> bool {
 }
 
 fn ask(voters: &Voters, arguments: &[&str]) -> TestResult {
-    wait_for(&format!("{arguments:?}"), s(60), || {
-        let asked = run(voters.client(arguments), "", s(30));
-        // Its leader may be killed just now.
+    wait_for(&format!("{arguments:?}"), || {
+        let asked = run(voters.client(arguments), "", WAIT_LIMIT);
+        // The command can fail during a leader change.
         asked.status.success().then_some(())
     });
     Ok(())
@@ -70,9 +71,8 @@ fn ask(voters: &Voters, arguments: &[&str]) -> TestResult {
 
 #[test]
 fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> TestResult {
-    let mut voters = voters(3).observers(3).start()?;
-    ask(&voters, &["quorum", "upgrade"])?;
-    // It knows the first three, and never hears of the others but from the quorum.
+    let mut voters = fault_voters(3).observers(3).start()?;
+    // The producer is given only the first three nodes, so it must discover the others.
     let first = (1..=3).map(|id| voters.address(id)).collect::<Vec<_>>();
     let bootstrap = first.join(",");
     let load = Load::start(&bootstrap, 1);
@@ -80,13 +80,13 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
     let waits = longest_wait(load.newest_acked());
     let (mut chance, mut kills, mut round) = (0x9e37_79b9_u32, 0, 0);
     let mut target = [1, 2, 3];
-    let mut deadline = Instant::now() + s(120);
+    let mut deadline = Instant::now() + WAIT_LIMIT;
     loop {
         chance = chance.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         let killed = 1 + i32::try_from(chance >> 16).expect("small") % 6;
         voters.kill(killed)?;
         kills += 1;
-        // The next move begins while a node is down.
+        // The next reassignment begins while a node is down.
         if are_voters(&voters, target) {
             if round == rounds() {
                 break;
@@ -94,19 +94,23 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
             round += 1;
             target = if round % 2 == 1 { [4, 5, 6] } else { [1, 2, 3] };
             let ids = target.map(|id| id.to_string()).join(",");
-            // A new leader may not have met the node that is down.
+            // A new leader refuses a target that is down if it has never seen a Fetch from it.
             let arguments = ["quorum", "reassign", "--voters", &*ids];
-            if !run(voters.client(&arguments), "", s(30)).status.success() {
+            if !run(voters.client(&arguments), "", WAIT_LIMIT)
+                .status
+                .success()
+            {
                 voters.start(killed)?;
                 ask(&voters, &arguments)?;
                 voters.kill(killed)?;
             }
-            deadline = Instant::now() + s(120);
+            deadline = Instant::now() + WAIT_LIMIT;
         }
+        // The node stays down for a random time.
         pause(Duration::from_millis(u64::from((chance >> 8) % 50)));
         let started_ms = unix_ms();
         voters.start(killed)?;
-        wait_for(&format!("{killed} fetches again"), s(60), || {
+        wait_for(&format!("{killed} fetches again"), || {
             fetches(&voters, killed, started_ms).then_some(())
         });
         assert!(Instant::now() < deadline, "move {round} does not end");

@@ -1,32 +1,30 @@
-//! More than a quorum can take: senders are slowed down, none is dropped, memory stays bounded and
-//! the leader leads on.
+//! Overloads a quorum. Producers must be slowed down instead of disconnected, memory use must stay
+//! bounded, and the leader must not change.
 //!
-//! `QUORATE_OVERLOAD_SECONDS` makes it last longer than the usual fifteen seconds. It may write
-//! 50 MB a second, and the log keeps everything.
+//! `QUORATE_OVERLOAD_SECONDS` overrides the duration of 15 s. The test can write 50 MB per second,
+//! and the log retains all of it.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+#![allow(clippy::disallowed_methods)] // These tests use real time.
 
-use crate::common;
-
-use common::stranger::resident_bytes;
-use common::{RawClient, TestResult, batch, pause, s, voters};
+use crate::common::stranger::resident_bytes;
+use crate::common::{FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, pause, s, voters};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Producers, of which each thread here drives several, each with its own connection.
+/// The number of producer connections, which are divided among `THREADS` threads.
 const PRODUCERS: usize = 1024;
 const THREADS: usize = 16;
 
-/// Requests that each has under way, of so many bytes: with large ones the test would write
-/// gigabytes.
+/// The number of requests in flight on each connection. Their values are small, because the test
+/// would otherwise write gigabytes.
 const PIPELINED: usize = 8;
 const VALUE_BYTES: usize = 256;
 
-/// What a node may have in memory then: requests (64 MiB and 64 KiB for each connection), the
-/// unflushed tail and the tail in memory (48 MiB), groups being written, answers, the program.
+/// The limit for a node's resident memory. It covers requests (64 MiB, plus 64 KiB per connection),
+/// the unflushed and cached tail of the log (48 MiB), write groups, responses and the binary.
 const RESIDENT_MAX: u64 = 320 << 20;
 
 fn duration() -> Duration {
@@ -37,11 +35,11 @@ fn duration() -> Duration {
         .unwrap_or(15))
 }
 
-/// Answers counted by all threads.
+/// Response counters that all producer threads share.
 #[derive(Default)]
 struct Tally {
     acknowledged: AtomicU64,
-    /// Told that time ran out, which is a response too.
+    /// The number of requests that were answered with `REQUEST_TIMED_OUT`.
     refused: AtomicU64,
 }
 
@@ -52,7 +50,7 @@ fn drive(address: &str, tally: &Tally, stop: &AtomicBool) -> io::Result<()> {
         .map(connect)
         .collect::<io::Result<Vec<_>>>()?;
     for client in &mut clients {
-        client.wait_for_responses(s(60))?;
+        client.wait_for_responses(WAIT_LIMIT)?;
         for _ in 0..PIPELINED {
             client.send_produce(&batch)?;
         }
@@ -72,7 +70,7 @@ fn drive(address: &str, tally: &Tally, stop: &AtomicBool) -> io::Result<()> {
 }
 
 fn receive(client: &mut RawClient, tally: &Tally) -> io::Result<()> {
-    /// The request's time-out passed before its commit.
+    /// Kafka's error code for a request that timed out before its commit.
     const REQUEST_TIMED_OUT: i16 = 7;
     match client.receive_produce()?.error {
         0 => tally.acknowledged.fetch_add(1, Ordering::Relaxed),
@@ -84,7 +82,7 @@ fn receive(client: &mut RawClient, tally: &Tally) -> io::Result<()> {
 
 #[test]
 fn a_thousand_producers_at_full_speed_are_slowed_down_and_none_is_dropped() -> TestResult {
-    let voters = voters(3).start()?;
+    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let before = voters.leader()?;
     let address = voters.address(before.leader_id);
     let (tally, stop) = (Arc::new(Tally::default()), Arc::new(AtomicBool::new(false)));
@@ -98,6 +96,7 @@ fn a_thousand_producers_at_full_speed_are_slowed_down_and_none_is_dropped() -> T
 
     let start = Instant::now();
     let mut most = vec![0; 3];
+    // The duration of the overload is the input of this test.
     while start.elapsed() < duration() {
         for (most, id) in most.iter_mut().zip(voters.ids()) {
             *most = (*most).max(resident_bytes(voters.process(id).expect("it runs")));

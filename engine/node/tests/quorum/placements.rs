@@ -1,15 +1,12 @@
-//! The loops in every placement, and the way that records take to the followers: what is committed
-//! does not depend on them.
+//! Tests that the thread layout and Fetch pipelining do not affect what is committed.
 //!
-//! Voters change over one by one, under load, from one thread for everything to a log writer and
-//! client loops of their own that look before they sleep, and from one Fetch at a time to several;
-//! then their leader is killed.
+//! A rolling restart under load switches the voters to separate threads for the log writer and the
+//! client loops, or to pipelined fetches. Then the leader is killed.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{Load, TestResult, get, read_all, s, stop_and_compare, voters, wait_for};
+use crate::common::{
+    Load, TestResult, fault_voters, get, read_all, stop_and_compare, voters, wait_for,
+};
+use crate::quorum::transfer::ensure_leader;
 use quorate_testbed::{Network, Voters, Way};
 use std::fs;
 use std::time::Duration;
@@ -21,7 +18,7 @@ quorate.client.loops=2
 quorate.pin.cpus=0,1
 ";
 
-/// The names of a process's threads.
+/// Returns the names of a process's threads.
 fn threads(pid: u32) -> Vec<String> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("a process");
     let name =
@@ -31,10 +28,15 @@ fn threads(pid: u32) -> Vec<String> {
         .collect()
 }
 
-/// Changes the voters over one by one, under load, to a configuration with `lines`; kills their
-/// leader then, and compares all that there is with what was acknowledged.
+fn is_pipelining(voters: &Voters, id: i32) -> bool {
+    let metrics = get(&voters.admin_address(id), "/metrics");
+    metrics.is_ok_and(|metrics| metrics.body.contains("\nquorate_fetch_pipelined 1\n"))
+}
+
+/// Applies the settings in `lines` with a rolling restart under load, and calls `check`. Then kills
+/// the leader, and verifies that the log contains every acknowledged record.
 fn change_over(lines: &str, check: impl Fn(&Voters) -> TestResult) -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 4);
     load.wait_for_acks(300);
@@ -71,49 +73,30 @@ fn voters_change_over_to_split_loops_under_load_and_lose_nothing() -> TestResult
 #[test]
 fn voters_change_over_to_pipelined_fetches_under_load_and_lose_nothing() -> TestResult {
     change_over("fetch.pipeline.depth=4", |voters| {
-        let leader = voters.leader()?.leader_id;
-        for id in voters.others(leader) {
-            let metrics = get(&voters.admin_address(id), "/metrics")?.body;
-            assert!(
-                metrics.contains("\nquorate_fetch_pipelined 1\n"),
-                "{metrics}"
-            );
-        }
+        wait_for("both followers pipeline their fetches", || {
+            let mut followers = voters.others(voters.try_leader()?.leader_id).into_iter();
+            followers.all(|id| is_pipelining(voters, id)).then_some(())
+        });
         Ok(())
     })
 }
 
 #[test]
 fn distant_follower_pipelines_its_fetches_by_itself() -> TestResult {
-    let mut voters = voters(3).network(Network::default()).format()?;
-    // Voters behind a network have no admin listener by default.
+    let mut voters = voters(3).network(Network::default()).configure()?;
+    // Voters behind a simulated network have no admin listener by default.
     let admin = format!("127.0.0.1:{}", voters.free_port(0));
-    let text = fs::read_to_string(voters.config(3))?;
-    let others: Vec<_> = text
-        .lines()
-        .filter(|line| !line.starts_with("admin.listener"))
-        .collect();
-    fs::write(
-        voters.config(3),
-        format!("{}\nadmin.listener={admin}\n", others.join("\n")),
-    )?;
+    voters.set(3, &format!("admin.listener={admin}"))?;
     voters.start_all()?;
-    if voters.leader()?.leader_id == 3 {
-        wait_for("a handover", s(30), || {
-            voters.transfer(1).status().unwrap().success().then_some(())
-        });
-    }
+    ensure_leader(&voters, 1);
     let way = Way {
         delay: Duration::from_millis(5),
         ..Way::default()
     };
     (1..=2).for_each(|id| voters.network().set_way(id, 3, way));
-    wait_for("a pipeline", s(30), || {
+    wait_for("a pipeline", || {
         voters.append("record\n").unwrap();
-        let metrics = get(&admin, "/metrics").ok()?.body;
-        metrics
-            .contains("\nquorate_fetch_pipelined 1\n")
-            .then_some(())
+        is_pipelining(&voters, 3).then_some(())
     });
     Ok(())
 }
@@ -123,7 +106,7 @@ fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
     let allowed = rustix::thread::sched_getaffinity(None)?;
     let mut cpus = (0..rustix::thread::CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
     let (Some(cpu), Some(_)) = (cpus.next(), cpus.next()) else {
-        return Ok(());
+        panic!("this test needs two CPUs");
     };
     assert_own_cpu(cpu, "auto")?;
     assert_own_cpu(cpu, "threads")
@@ -138,7 +121,7 @@ fn assert_own_cpu(cpu: usize, engine: &str) -> TestResult {
         let task = task?;
         let id = rustix::process::Pid::from_raw(task.file_name().to_string_lossy().parse()?);
         let name = fs::read_to_string(task.path().join("comm")).unwrap_or_default();
-        // The kernel places the workers of a ring.
+        // The kernel chooses the CPUs of io_uring's worker threads.
         let may_run = rustix::thread::sched_getaffinity(id).is_ok_and(|set| set.is_set(cpu));
         if may_run && !name.starts_with("iou-") {
             on_it.push(name);

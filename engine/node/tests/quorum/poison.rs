@@ -1,26 +1,22 @@
-//! Batches that some reader could not read are refused before they are appended, each with Kafka's
-//! error code, and harm nobody else: not their neighbours in a request, not the log or the quorum.
+//! Tests that malformed batches are rejected with Kafka's error codes before they are appended, and
+//! that they affect neither the other batches of the request nor the quorum.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{
-    RawClient, TestResult, batch, numbered_batch, read_all, s, scrape, sign, voters, wait_for,
+use crate::common::{
+    FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, numbered_batch, read_all, scrape,
+    sign, voters, wait_for,
 };
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use lz4_flex::frame::FrameEncoder;
 use quorate_format::{BatchBuilder, NewRecord};
 use std::io::Write;
-use std::time::Duration;
 
 const CORRUPT_MESSAGE: i16 = 2;
 const MESSAGE_TOO_LARGE: i16 = 10;
 const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
 const INVALID_RECORD: i16 = 87;
 
-/// Where the records begin in a batch, and where its attributes are.
+/// The byte position of the first record in a batch.
 const RECORDS_AT: usize = 61;
 const ATTRIBUTES_AT: usize = 21;
 
@@ -28,7 +24,7 @@ fn good() -> Vec<u8> {
     batch(b"a neighbour")
 }
 
-/// A good batch with these bytes changed, and a CRC that is right all the same.
+/// Overwrites a valid batch with `bytes` at position `at`, and recomputes its CRC.
 fn changed(at: usize, bytes: &[u8]) -> Vec<u8> {
     let mut batch = good();
     batch[at..at + bytes.len()].copy_from_slice(bytes);
@@ -42,7 +38,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// `batch` with its records replaced by `stream`, compressed with `codec`.
+/// Returns `batch` with its records replaced by `stream`, and marked as compressed with `codec`.
 fn compressed(batch: &[u8], codec: u8, stream: &[u8]) -> Vec<u8> {
     let mut batch = [&batch[..RECORDS_AT], stream].concat();
     batch[ATTRIBUTES_AT + 1] = codec;
@@ -50,20 +46,20 @@ fn compressed(batch: &[u8], codec: u8, stream: &[u8]) -> Vec<u8> {
     batch
 }
 
-/// LZ4 is what the consumer of these tests can read.
+/// Builds a valid compressed batch. It uses LZ4, which the tests' build of librdkafka can read.
 fn compressed_neighbour() -> Vec<u8> {
     let mut encoder = FrameEncoder::new(Vec::new());
     encoder.write_all(&good()[RECORDS_AT..]).unwrap();
     compressed(&good(), 3, &encoder.finish().unwrap())
 }
 
-/// A compressed batch of one record with a value of so many zeros.
+/// Builds a compressed batch with one record, whose value is `count` zero bytes.
 fn zeros(count: usize) -> Vec<u8> {
     let plain = batch(&vec![0; count]);
     compressed(&plain, 1, &gzip(&plain[RECORDS_AT..]))
 }
 
-/// A compressed batch of the smallest records there are: nothing takes longer to look into.
+/// Builds a compressed batch of empty records, which is the most expensive kind to validate.
 fn small_records(bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::produced();
     while builder.size() < bytes {
@@ -184,7 +180,7 @@ fn invalid_batch_is_rejected_and_valid_batches_of_the_request_are_appended() -> 
         assert_eq!(answers[2].offset, answers[0].offset + 1, "{what}");
         neighbours += 2;
     }
-    // Whatever a reader of another make could not read, it would not get past.
+    // librdkafka would stop at any malformed batch that had reached the log.
     assert_eq!(read_all(&voters.bootstrap()).len(), neighbours);
     Ok(())
 }
@@ -197,7 +193,7 @@ fn large_batches_keep_their_order_among_small_ones() -> TestResult {
     let id = client.init_producer_id(None).expect("an answer").id;
     let sequences = 0..40;
     for sequence in sequences.clone() {
-        // Every fourth takes long to look into.
+        // Every fourth batch is slow to validate.
         let length = if sequence % 4 == 0 { 6 << 20 } else { 10 };
         let plain = numbered_batch(&vec![0; length], id, 0, sequence);
         let batch = compressed(&plain, 1, &gzip(&plain[RECORDS_AT..]));
@@ -216,7 +212,7 @@ fn large_batches_keep_their_order_among_small_ones() -> TestResult {
 #[test]
 fn compression_bombs_delay_no_commit_and_cause_no_election() -> TestResult {
     const BOMBERS: usize = 4;
-    let voters = voters(3).start()?;
+    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let before = voters.leader()?;
     let address = voters.address(before.leader_id);
     let admin = voters.admin_address(before.leader_id);
@@ -230,21 +226,16 @@ fn compression_bombs_delay_no_commit_and_cause_no_election() -> TestResult {
             bomber.send_produce(batch).expect("sent");
         }
     }
-    wait_for("bombs are looked into", s(20), || {
-        (checks() > 0.0).then_some(())
-    });
+    wait_for("bombs are looked into", || (checks() > 0.0).then_some(()));
     let answer = client
         .produce(&good())
         .expect("an answer while bombs are looked into");
     assert_eq!(answer.error, 0);
     assert!(checks() > 0.0, "the commit waited for the bombs");
     for bomber in &mut bombers {
+        bomber.wait_for_responses(WAIT_LIMIT)?;
         let refused = MESSAGE_TOO_LARGE;
         for error in [0, refused, refused, 0, refused] {
-            wait_for("a bomb is answered", s(60), || {
-                let silent = bomber.is_silent_for(Duration::from_millis(20));
-                silent.is_ok_and(|silent| !silent).then_some(())
-            });
             assert_eq!(bomber.receive_produce().expect("an answer").error, error);
         }
     }

@@ -1,25 +1,32 @@
-//! What is wrong with a quorum is said, in the same words, wherever an operator looks.
+//! Tests that commands, logs, metrics and health checks report a quorum's problems consistently.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{TestResult, get, run, s, scrape, voter_list, voters, wait_for, wait_for_log};
+use crate::common::{
+    FailureDetection, TestResult, WAIT_LIMIT, fault_voters, fixed_voters, get, run, scrape,
+    voter_list, voters, wait_for,
+};
 use quorate_testbed::Voters;
 use serde_json::Value;
 
-/// What `quorate quorum describe --json` says of node `id`.
+/// Returns the problem that `quorate quorum describe --json` reports for node `id`, if any.
 fn described_problem(voters: &Voters, id: i64) -> Option<Value> {
-    let described = run(voters.client(&["quorum", "describe", "--json"]), "", s(30));
+    let described = run(
+        voters.client(&["quorum", "describe", "--json"]),
+        "",
+        WAIT_LIMIT,
+    );
     let described: Value = serde_json::from_str(&described.stdout).ok()?;
     let problems = described["problems"].as_array()?;
     problems.iter().find(|one| one["id"] == id).cloned()
 }
 
-/// Voters 1 to 3 run, nothing listens where voter 4 should be, and the host of voter 5 has no
-/// address.
+/// Voters 1 to 3 run, nothing listens at the address of voter 4, and the host name of voter 5 does
+/// not resolve. That name has an empty label, so the resolver refuses it without a DNS query.
 #[test]
 fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> TestResult {
-    let mut voters = voters(4).format()?;
-    let listed = voter_list(&voters, &[1, 2, 3, 4]) + ",5@voter-5.invalid:9093";
+    let mut voters = fixed_voters(4)
+        .detection(FailureDetection::Fixed)
+        .format()?;
+    let listed = voter_list(&voters, &[1, 2, 3, 4]) + ",5@voter-5..invalid:9093";
     for id in 1..=4 {
         voters.set(id, &format!("controller.quorum.voters={listed}"))?;
     }
@@ -28,9 +35,7 @@ fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> Te
     }
     let absent = voters.peer_address(4);
 
-    let refused = wait_for("describe names voter 4", s(60), || {
-        described_problem(&voters, 4)
-    });
+    let refused = wait_for("describe names voter 4", || described_problem(&voters, 4));
     assert_eq!(refused["kind"], "unreachable");
     assert_eq!(refused["address"], absent);
     let why = refused["text"].as_str().expect("a text");
@@ -38,10 +43,8 @@ fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> Te
         why.starts_with("cannot connect: Connection refused"),
         "{why}"
     );
-    let unknown = wait_for("describe names voter 5", s(120), || {
-        described_problem(&voters, 5)
-    });
-    assert_eq!(unknown["address"], "voter-5.invalid:9093");
+    let unknown = wait_for("describe names voter 5", || described_problem(&voters, 5));
+    assert_eq!(unknown["address"], "voter-5..invalid:9093");
     let text = unknown["text"].as_str().expect("a text");
     assert!(text.contains("host name"), "{text}");
 
@@ -55,7 +58,7 @@ fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> Te
         "{}",
         ready.body
     );
-    wait_for_log(&voters, leader, &[&line]);
+    voters.wait_for_log(leader, &[&line]);
     let log = voters.log(leader);
     let warnings = log.lines().filter(|logged| logged.contains(&line));
     assert!(warnings.clone().all(|logged| logged.contains(" WARN ")));
@@ -64,9 +67,9 @@ fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> Te
         scrape(&at)["quorate_problem{kind=\"unreachable\",node=\"4\"}"],
         1.0
     );
-    // A follower shows what its leader says.
+    // A follower shows the problems that its leader reports.
     let follower = voters.admin_address(leader % 3 + 1);
-    wait_for("a follower's status names voter 4", s(30), || {
+    wait_for("a follower's status names voter 4", || {
         let status = get(&follower, "/api/status").expect("an answer").body;
         let status: Value = serde_json::from_str(&status).expect("JSON");
         let problems = status["problems"].as_array()?;
@@ -74,33 +77,33 @@ fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> Te
     });
 
     voters.restart(4)?;
-    wait_for("voter 4 is no longer named", s(60), || {
+    wait_for("voter 4 is no longer named", || {
         described_problem(&voters, 4).is_none().then_some(())
     });
     voters.stop_all()?;
     Ok(())
 }
 
-/// Whether a node is ready, and what it says about it.
+/// Returns whether a node is ready, and the body of its `/readyz` response.
 fn readiness(voters: &Voters, id: i32) -> (bool, String) {
     let answered = get(&voters.admin_address(id), "/readyz").expect("an answer");
     (answered.status == 200, answered.body)
 }
 
-/// Long time-outs, so that there is a while in which the leader has lost its majority and has not
+/// The long fetch timeout leaves a period in which the leader has lost its majority but has not
 /// resigned yet.
 #[test]
 fn a_leader_that_loses_its_majority_is_not_ready_before_it_resigns() -> TestResult {
     let long = "controller.quorum.fetch.timeout.ms=8000";
     let voters = voters(3).setting(long).start()?;
     let leader = voters.leader()?.leader_id;
-    wait_for("a leader that is ready", s(30), || {
+    wait_for("a leader that is ready", || {
         readiness(&voters, leader).0.then_some(())
     });
     for id in voters.others(leader) {
         voters.pause(id)?;
     }
-    let reason = wait_for("a leader that is not ready", s(60), || {
+    let reason = wait_for("a leader that is not ready", || {
         let (is_ready, reason) = readiness(&voters, leader);
         (!is_ready).then_some(reason)
     });
@@ -108,7 +111,7 @@ fn a_leader_that_loses_its_majority_is_not_ready_before_it_resigns() -> TestResu
     for id in voters.others(leader) {
         voters.resume(id)?;
     }
-    wait_for("a leader that is ready again", s(60), || {
+    wait_for("a leader that is ready again", || {
         let leader = voters.try_leader()?.leader_id;
         readiness(&voters, leader).0.then_some(())
     });
@@ -117,9 +120,9 @@ fn a_leader_that_loses_its_majority_is_not_ready_before_it_resigns() -> TestResu
 
 #[test]
 fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answered() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     voters.kill_all(&[2, 3])?;
-    wait_for("the end of the leadership", s(60), || {
+    wait_for("the end of the leadership", || {
         readiness(&voters, 1)
             .1
             .contains("[-]leader: ")
@@ -142,7 +145,7 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
     std::thread::scope(|scope| {
         for (command, addresses) in commands.into_iter().zip(asked) {
             scope.spawn(move || {
-                let finished = run(command, "another line\n", s(60));
+                let finished = run(command, "another line\n", WAIT_LIMIT);
                 assert_eq!(finished.status.code(), Some(1), "{finished:?}");
                 let told: Vec<_> = finished.stderr.lines().collect();
                 let [waits, gave_up] = told[..] else {

@@ -1,18 +1,18 @@
-//! Changes of the voters as an operator makes them: just after a failure, and from scripts that
-//! trust the exit code.
+//! Tests voter changes that directly follow a failure, and the exit codes that scripts rely on.
 
-use crate::common::{Finished, TestResult, run, s, voters, wait_for};
+use crate::common::{
+    FailureDetection, Finished, TestResult, WAIT_LIMIT, fixed_voters, run, voters, wait_for,
+};
 use quorate_client as client;
 use quorate_client::Client;
 use quorate_raft::NodeId;
-use quorate_testbed::Voters;
+use quorate_testbed::{Voters, VotersBuilder};
 use quorate_wire::ListenerKind;
 use std::{fs, thread};
 
-/// Three voters that can change, and so many observers. All have caught up.
-fn changeable(observers: u16) -> TestResult<Voters> {
-    let voters = voters(3).observers(observers).start()?;
-    run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+/// Starts a quorum, and waits until all its nodes have caught up.
+fn caught_up(voters: VotersBuilder) -> TestResult<Voters> {
+    let voters = voters.start()?;
     for id in voters.ids() {
         voters.wait_until_caught_up(id)?;
     }
@@ -21,7 +21,7 @@ fn changeable(observers: u16) -> TestResult<Voters> {
 
 fn quorum(voters: &Voters, arguments: &str) -> Finished {
     let arguments: Vec<&str> = ["quorum"].into_iter().chain(arguments.split(' ')).collect();
-    run(voters.client(&arguments), "", s(60))
+    run(voters.client(&arguments), "", WAIT_LIMIT)
 }
 
 fn voter_ids(voters: &Voters) -> TestResult<Vec<NodeId>> {
@@ -31,18 +31,18 @@ fn voter_ids(voters: &Voters) -> TestResult<Vec<NodeId>> {
 
 #[test]
 fn change_just_after_a_voter_hangs_leaves_a_quorum_that_commits() -> TestResult {
-    let voters = changeable(0)?;
+    let voters = caught_up(voters(3).detection(FailureDetection::Fixed))?;
     let leader = voters.leader()?.leader_id;
     let [live, hung] = voters.others(leader)[..] else {
         panic!("three voters")
     };
-    // Commands that only know the leader do not wait for the node that hangs.
+    // The commands get only the leader's address, so that they do not wait for the paused node.
     let at_leader = |arguments: String| {
         let arguments = format!(
             "quorum {arguments} --bootstrap-server {}",
             voters.address(leader)
         );
-        crate::common::quorate(&arguments.split(' ').collect::<Vec<_>>(), "", s(60))
+        crate::common::quorate(&arguments.split(' ').collect::<Vec<_>>(), "", WAIT_LIMIT)
     };
     voters.pause(hung)?;
     thread::scope(|scope| {
@@ -66,7 +66,7 @@ fn change_just_after_a_voter_hangs_leaves_a_quorum_that_commits() -> TestResult 
 
 #[test]
 fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
-    let mut voters = changeable(1)?;
+    let mut voters = caught_up(voters(3).observers(1))?;
     voters.kill(4)?;
     quorum(&voters, "reassign --voters 1,2,3,4").expect_success();
     let before = voters.leader()?;
@@ -91,7 +91,7 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
 
     let waited = thread::scope(|scope| {
         let waiter = scope.spawn(|| quorum(&voters, "reassign --voters 4,1,2,3 --wait"));
-        wait_for("the new target", s(30), || {
+        wait_for("the new target", || {
             (voters.try_leader()?.targets.first()?.replica_id == 4).then_some(())
         });
         quorum(&voters, "reassign --cancel --wait").expect_success();
@@ -108,7 +108,11 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
 
 #[test]
 fn lost_disk_is_reported_as_replaced_only_when_the_new_directory_votes() -> TestResult {
-    let mut voters = changeable(0)?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    quorum(&voters, "upgrade").expect_success();
+    for id in voters.ids() {
+        voters.wait_until_caught_up(id)?;
+    }
     let lost = voters.others(voters.leader()?.leader_id)[0];
     let meta = voters.data_dir(lost).join("meta.properties");
     let property = |key: &str| -> TestResult<String> {
@@ -135,7 +139,7 @@ fn lost_disk_is_reported_as_replaced_only_when_the_new_directory_votes() -> Test
         "--flush-method",
         "parallel",
     ];
-    crate::common::quorate(&format, "", s(60)).expect_success();
+    crate::common::quorate(&format, "", WAIT_LIMIT).expect_success();
 
     let early = quorum(&voters, "reassign --voters 1,2,3 --wait");
     assert!(!early.status.success(), "{early:?}");
@@ -144,7 +148,7 @@ fn lost_disk_is_reported_as_replaced_only_when_the_new_directory_votes() -> Test
         "{early:?}"
     );
     voters.start(lost)?;
-    wait_for("the new directory fetches", s(30), || {
+    wait_for("the new directory fetches", || {
         (!voters.try_leader()?.observers.is_empty()).then_some(())
     });
     quorum(&voters, "reassign --voters 1,2,3 --wait").expect_success();

@@ -1,12 +1,15 @@
-//! `quorate recover` claims only what the directories prove, and loses nothing that they hold.
+//! Tests that `quorate recover` keeps every record in the given directories, and reports a complete
+//! log only if those directories prove it.
 
 use crate::common::{
-    Finished, QUORATE, TestResult, assert_refused, commit_offset, committed_offset, contents,
-    format, numbered_batch, quorate, read_all, run, s, server, voter, voters, wait_for,
+    FailureDetection, Finished, QUORATE, TestResult, WAIT_LIMIT, assert_refused, commit_offset,
+    committed_offset, contents, fixed_voter, fixed_voters, format, numbered_batch, quorate,
+    read_all, run, server, voter, voters, wait_for,
 };
-use crate::restoring::{
+use crate::quorum::restoring::{
     GAP, ask, assert_all_read, compact_past, leader_client, lines, put, set_compact, upgrade,
 };
+use crate::quorum::transfer::ensure_leader;
 use quorate_format::{LogIdentity, encode_log_identity};
 use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::Voters;
@@ -32,7 +35,7 @@ fn arguments(voters: &Voters, ids: &[i32], more: &[&str]) -> Vec<String> {
 }
 
 fn recover(voters: &Voters, ids: &[i32], more: &[&str]) -> Finished {
-    quorate(&arguments(voters, ids, more), "", s(60))
+    quorate(&arguments(voters, ids, more), "", WAIT_LIMIT)
 }
 
 fn assert_plan(voters: &Voters, ids: &[i32], words: &[&str]) {
@@ -41,28 +44,29 @@ fn assert_plan(voters: &Voters, ids: &[i32], words: &[&str]) {
     assert_ne!(plan.contains(PROVEN), plan.contains(DOUBTED), "{plan}");
 }
 
-/// Runs the command at a terminal, where somebody types `typed`.
+/// Runs `quorate recover` in a pseudo-terminal, with `typed` as the user's input.
 fn recover_at_terminal(voters: &Voters, ids: &[i32], typed: &str) -> Finished {
     let line = format!("{QUORATE} {}", arguments(voters, ids, &[]).join(" "));
     let mut command = Command::new("script");
     command.args(["-qec", &line, "/dev/null"]);
-    run(command, typed, s(60))
+    run(command, typed, WAIT_LIMIT)
 }
 
-/// Voter 2 has 10 records, and the others have 60. No node runs. The end of the lost log.
+/// Appends 10 records to all voters and 50 more without voter 2, and leaves all nodes down. Returns
+/// the final high watermark.
 fn leave_2_behind(voters: &mut Voters) -> TestResult<i64> {
+    ensure_leader(voters, 1);
     voters.append(&lines("early", 10))?;
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
     }
     voters.stop(2)?;
-    wait_for("another leader", s(60), || voters.try_leader());
     voters.append(&lines("late", 50))?;
     let end = voters.leader()?.high_watermark.0;
     voters.kill_all(&[1, 3])?;
-    // The kernel closes the sockets of a ring a moment after its process has ended.
+    // The kernel closes the sockets of an io_uring instance shortly after its process has exited.
     for id in [1, 3] {
-        wait_for("a closed port", s(60), || {
+        wait_for("a closed port", || {
             TcpStream::connect(voters.peer_address(id)).err()
         });
     }
@@ -78,7 +82,6 @@ fn format_again(voters: &Voters, id: i32) -> TestResult {
 #[test]
 fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
     let mut voters = voters(3).start()?;
-    upgrade(&voters);
     leave_2_behind(&mut voters)?;
     let before = contents(&voters.log_dir(2));
     let twice = recover(&voters, &[2, 2], &[]);
@@ -103,7 +106,7 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
         let name = path.file_name().expect("a name");
         assert!(fs::read(kept.join(name))? == *content, "{name:?}");
     }
-    // Its new epoch and its single voter prove nothing, also after it has led.
+    // The new epoch and voter set of the recovered log prove nothing, even after node 2 has led.
     voters.start(2)?;
     voters.leader()?;
     voters.stop(2)?;
@@ -117,7 +120,7 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
     voters.leader()?;
     assert_eq!(read_all(&voters.address(3)).len(), 60);
 
-    // With a record of its own, the recovered log is another history than that of voter 1.
+    // Once the recovered log has a new record, its history differs from that of voter 1.
     voters.append("new\n")?;
     voters.stop(3)?;
     assert_refused(&recover(&voters, &[1, 3], &[]), &["different histories"]);
@@ -127,10 +130,9 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
 #[test]
 fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
     let mut voters = voter().start()?;
-    upgrade(&voters);
     voters.append(&lines("early", 10))?;
     for offset in [3, 7] {
-        wait_for("a commit", s(60), || {
+        wait_for("a commit", || {
             commit_offset(voters.port(1), "g", offset)
                 .is_none()
                 .then_some(())
@@ -146,7 +148,7 @@ fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
 #[test]
 fn second_run_keeps_a_policy_that_was_set_after_the_first() -> TestResult {
     let mut voters = voter().start()?;
-    upgrade(&voters);
+    ask(&voters, &["quorum", "policy", "--set", "conditions=off"]);
     for policy in ["delete", "keep"] {
         let setting = format!("cleanup.policy={policy}");
         ask(&voters, &["quorum", "policy", "--set", &setting]);
@@ -162,7 +164,7 @@ fn second_run_keeps_a_policy_that_was_set_after_the_first() -> TestResult {
 #[test]
 fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
     for is_logged in [false, true] {
-        let mut voters = voters(3).cluster_id("ours").start()?;
+        let mut voters = fixed_voters(3).cluster_id("ours").start()?;
         if is_logged {
             upgrade(&voters);
         }
@@ -170,7 +172,7 @@ fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
         assert_plan(&voters, &[2, 3], &[PROVEN, "node 3 becomes"]);
         format_again(&voters, 3)?;
         assert_plan(&voters, &[2, 3], &[DOUBTED, "its log is empty"]);
-        // As if it had fetched the first records from the leader.
+        // Simulate that the reformatted voter has fetched the first records from the leader.
         fs::remove_dir_all(voters.log_dir(3))?;
         fs::create_dir(voters.log_dir(3))?;
         crate::common::copy_files(&voters.log_dir(2), &voters.log_dir(3));
@@ -181,14 +183,14 @@ fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
 
 #[test]
 fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     upgrade(&voters);
     voters.append(&lines("early", 10))?;
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
     }
     if voters.leader()?.leader_id != 1 {
-        run(voters.transfer(1), "", s(30)).expect_success();
+        ensure_leader(&voters, 1);
         voters.wait_until_caught_up(2)?;
         voters.wait_until_caught_up(3)?;
     }
@@ -201,7 +203,7 @@ fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
     voters.restart(3)?;
     voters.append(&lines("late", 10))?;
     voters.wait_until_caught_up(1)?;
-    wait_for("node 1 notes the commit", s(30), || {
+    wait_for("node 1 notes the commit", || {
         let noted = read_history(&FileDisk, &voters.log_dir(1)).ok()?.committed;
         (noted >= voters.try_leader()?.high_watermark).then_some(())
     });
@@ -214,7 +216,7 @@ fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
     for _ in 0..3 {
         let other = 5 - voters.leader()?.leader_id;
         voters.wait_until_caught_up(other)?;
-        run(voters.transfer(other), "", s(30)).expect_success();
+        ensure_leader(&voters, other);
     }
     voters.append(&lines("other", 50))?;
     voters.kill_all(&[2, 3])?;
@@ -225,7 +227,6 @@ fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
 #[test]
 fn half_of_the_voters_prove_nothing_because_they_may_have_been_removed() -> TestResult {
     let mut voters = voters(2).start()?;
-    upgrade(&voters);
     voters.append("one\n")?;
     voters.stop_all()?;
     assert_plan(&voters, &[2], &[DOUBTED, "voter 1"]);
@@ -235,7 +236,7 @@ fn half_of_the_voters_prove_nothing_because_they_may_have_been_removed() -> Test
 
 #[test]
 fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).start()?;
     let producer = leader_client(&voters)?.init_producer_id(None)?.id;
     let numbered = numbered_batch(b"numbered", producer, 0, 0);
     let appended = leader_client(&voters)?.produce(&numbered)?;
@@ -245,7 +246,7 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
     let said = recover(&voters, &[2], &["--config", &config]).expect_success();
     assert!(said.contains(DOUBTED), "{said}");
 
-    // An interruption while the new files move in.
+    // Simulate an interruption while the new files are being moved into place.
     let (log, new) = (voters.log_dir(2), voters.log_dir(2).join("recover-new"));
     fs::create_dir(&new)?;
     for name in ["partition.metadata", "quorum-state"] {
@@ -259,7 +260,7 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
     let said = recover(&voters, &[2], &["--config", &config]).expect_success();
     assert!(said.contains("completed an interrupted run"), "{said}");
     assert!(!log.join("before-recover-2").exists());
-    quorate(&["log", "verify", &log.to_string_lossy()], "", s(60)).expect_success();
+    quorate(&["log", "verify", &log.to_string_lossy()], "", WAIT_LIMIT).expect_success();
 
     voters.start(2)?;
     assert!(voters.leader()?.high_watermark.0 > GAP);
@@ -306,7 +307,8 @@ fn sound_log_is_taken_in_place_of_an_equal_damaged_one() -> TestResult {
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
     }
-    // Without a majority nothing more is appended, and a clean stop leaves old segments unread.
+    // The leader stops last, so that no election appends a record. After a clean shutdown, opening
+    // the log does not read its old segments.
     let leader = voters.leader()?.leader_id;
     let others: Vec<i32> = voters.ids().filter(|id| *id != leader).collect();
     for id in [others[0], others[1], leader] {
@@ -331,7 +333,7 @@ fn running_bootstrap_server_stops_a_recovery() -> TestResult {
     let mut voters = voter().start()?;
     voters.append("kept\n")?;
     voters.stop(1)?;
-    let moved = TcpListener::bind("127.0.0.1:0")?;
+    let moved = TcpListener::bind(("127.0.0.1", voters.free_port(0)))?;
     let address = moved.local_addr()?;
     voters.set(1, &format!("controller.quorum.bootstrap.servers={address}"))?;
     let config = voters.config(1).display().to_string();
@@ -345,30 +347,29 @@ fn running_bootstrap_server_stops_a_recovery() -> TestResult {
 
 #[test]
 fn voter_without_its_list_of_disks_is_not_elected_by_an_emptied_voter() -> TestResult {
-    let mut voters = voters(3).cluster_id("ours").start()?;
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .cluster_id("ours")
+        .start()?;
     voters.append("first\n")?;
-    crate::histories::stored_history(&voters, 2);
+    crate::quorum::histories::stored_history(&voters, 2);
     leave_2_behind(&mut voters)?;
     fs::remove_file(voters.log_dir(2).join("quorate-voters"))?;
     format_again(&voters, 3)?;
     voters.start(2)?;
     voters.start(3)?;
-    wait_for("a refused vote", s(60), || {
-        voters
-            .log(2)
-            .contains("another data directory")
-            .then_some(())
-    });
+    voters.wait_for_log(2, &["another data directory"]);
     assert!(voters.try_leader().is_none());
     voters.restart(1)?;
     assert_eq!(read_all(&voters.bootstrap()).len(), 61);
     Ok(())
 }
 
-/// Harms the small file `name` after a stop and after a kill. `recover` must save all records.
+/// Applies `harm` to the state file `name`, once after a clean stop and once after a kill, and
+/// asserts that `quorate recover` keeps all records.
 fn assert_recovers(name: &str, harm: impl Fn(&Path) -> io::Result<()>) -> TestResult {
     for is_killed in [false, true] {
-        let mut voter = voter().start()?;
+        let mut voter = fixed_voter().start()?;
         voter.append(&lines("kept", 3))?;
         match is_killed {
             true => voter.kill(1)?,

@@ -1,9 +1,9 @@
-//! A leader that was replaced within its lease reports nothing old. A leader that is confirmed
-//! responds as usual.
+//! Tests that a leader which was replaced before its lease expired returns no stale data, and that
+//! a leader which a majority confirms responds normally.
 
 use crate::common::{
-    RawClient, Secured, TOPIC, TestResult, batch, call, commit_offset, committed_offset, run, s,
-    voters, wait_for,
+    Deadline, FailureDetection, RawClient, Secured, TOPIC, TestResult, WAIT_LIMIT, batch, call,
+    commit_offset, committed_offset, run, s, voters, wait_for, wait_within,
 };
 use quorate_raft::{ErrorCode, NodeId};
 use quorate_testbed::{Network, Voters, Way};
@@ -56,7 +56,7 @@ fn fetch_offset(port: u16) -> ErrorCode {
     call::<OffsetFetchResponse>(port, request).groups[0].error_code
 }
 
-/// Sets a key to the default, which it has.
+/// Resets a policy key that already has its default value, so that no record needs to be appended.
 fn repeat_policy(port: u16) -> ErrorCode {
     let config = AlteredConfig {
         name: "retention.ms".into(),
@@ -91,7 +91,7 @@ fn list_reassignments(port: u16) -> ErrorCode {
         .error_code
 }
 
-/// Joins a group. Returns the heartbeat of the new member.
+/// Joins a group, and returns a heartbeat request for the new member.
 fn join(port: u16) -> HeartbeatRequest {
     let mut request = JoinGroupRequest {
         group_id: "members".into(),
@@ -103,7 +103,7 @@ fn join(port: u16) -> HeartbeatRequest {
         }],
         ..Default::default()
     };
-    wait_for("a member", s(30), || {
+    wait_for("a member", || {
         let joined: JoinGroupResponse = call(port, request.clone());
         request.member_id.clone_from(&joined.member_id);
         joined.error_code.is_none().then(|| HeartbeatRequest {
@@ -115,14 +115,14 @@ fn join(port: u16) -> HeartbeatRequest {
     })
 }
 
-/// Appends a record. Returns the end of the log after it.
+/// Appends a record, and returns the offset that follows it.
 fn append(voters: &Voters, leader: NodeId) -> TestResult<i64> {
     let produced = RawClient::connect(&voters.address(leader))?.produce(&batch(b"news"))?;
     assert_eq!(produced.error, 0);
     Ok(produced.offset + 1)
 }
 
-/// The lease is long enough to last through the test, also on a busy machine.
+/// Starts a quorum whose leader lease outlasts the test, even on a busy machine.
 fn with_long_lease() -> TestResult<Voters> {
     let voters = voters(3).network(Network::default());
     Ok(voters
@@ -145,9 +145,10 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
         voters.wait_until_caught_up(id)?;
     }
 
-    // Its port refuses connections, and it reaches nobody who could tell it the news.
+    // The old leader's port refuses connections, and no peer can tell it about the new epoch.
+    let lease = Deadline::after(s(40));
     voters.network().close(old.leader_id);
-    let new = wait_for("an early election", s(30), || {
+    let new = wait_within("an early election", s(30), || {
         voters.network().break_connections(old.leader_id);
         let leader = voters.try_leader()?;
         (leader.leader_epoch > old.leader_epoch).then_some(leader.leader_id)
@@ -175,11 +176,12 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
             scope.spawn(|| ErrorCode(client.epoch_end(epoch, epoch).expect("a response").error)),
             scope.spawn(beat),
             scope.spawn(|| fetch_offset(port)),
-            // It repeats the offset that this node knows, so it appends nothing.
+            // This commit repeats the offset that the old leader has, so it appends no record.
             scope.spawn(|| commit_offset(port, "g", 1)),
         ];
         asked.map(|one| one.join().expect("no panic"))
     });
+    lease.check("the old leader responds within its lease");
     assert_eq!(errors[..4], [ErrorCode::NOT_LEADER_OR_FOLLOWER; 4]);
     assert_eq!(errors[4..], [ErrorCode::NOT_COORDINATOR; 3]);
     assert_eq!(committed_offset(&voters, "g"), Some(2));
@@ -213,15 +215,18 @@ fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResul
 
 #[test]
 fn change_of_rules_trusts_no_list_of_an_unconfirmed_leader() -> TestResult {
-    let mut secured =
-        Secured::of(voters(2).setting("controller.quorum.progress.timeout.ms=120000"))?;
+    let mut secured = Secured::of(
+        voters(2)
+            .detection(FailureDetection::Fixed)
+            .setting("controller.quorum.progress.timeout.ms=600000"),
+    )?;
     let voters = &mut secured.voters;
     voters.append("first\n")?;
     voters.kill(3 - voters.leader()?.leader_id)?;
     let added = run(
         voters.client(&["acl", "add", "allow READ topic * bob"]),
         "",
-        s(90),
+        WAIT_LIMIT,
     );
     assert_eq!(added.status.code(), Some(1));
     assert!(

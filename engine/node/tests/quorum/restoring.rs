@@ -1,11 +1,10 @@
-//! Backups end, and a restored quorum keeps its policy and uses no offset twice.
-
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+//! Tests that backups finish during compaction, and that a restored quorum keeps its policy and
+//! never reuses an offset.
 
 use crate::common::{
-    Deadline, RawClient, TestResult, assert_passing, assert_refused, commit_offset,
-    committed_offset, consumer_from, format, get, numbered_batch, quorate, read_all, run, s,
-    scratch_dir, server, voter, voters, wait_for,
+    FailureDetection, RawClient, TestResult, WAIT_LIMIT, assert_passing, assert_refused,
+    commit_offset, committed_offset, consumer_from, fixed_voter, fixed_voters, format, get,
+    numbered_batch, quorate, read_all, run, scratch_dir, server, voter, voters, wait_for,
 };
 use quorate_client::{Client, ListenerKind, Offset, read_records};
 use quorate_format::{BatchBuilder, NewRecord};
@@ -27,7 +26,7 @@ pub const SMALL: &str = "internal.metadata.log.segment.bytes=65536
 metadata.log.max.record.bytes.between.snapshots=65536";
 
 pub fn ask(voters: &Voters, arguments: &[&str]) -> String {
-    run(voters.client(arguments), "", s(60)).expect_success()
+    run(voters.client(arguments), "", WAIT_LIMIT).expect_success()
 }
 
 pub fn lines(word: &str, count: usize) -> String {
@@ -37,7 +36,7 @@ pub fn lines(word: &str, count: usize) -> String {
 pub fn leader_client(voters: &Voters) -> TestResult<RawClient> {
     let leader = voters.leader()?.leader_id;
     let client = RawClient::connect(&voters.address(leader))?;
-    client.wait_for_responses(s(60))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     Ok(client)
 }
 
@@ -50,7 +49,7 @@ pub fn put(voters: &Voters, key: &str, value: Option<&[u8]>) -> TestResult<i64> 
         headers: &[],
     });
     let batch = builder.build();
-    Ok(wait_for("an append", s(60), || {
+    Ok(wait_for("an append", || {
         let produced = leader_client(voters).ok()?.produce(&batch).ok()?;
         (produced.error == 0).then_some(produced.offset)
     }))
@@ -63,7 +62,7 @@ pub fn log_start(voters: &Voters, id: i32) -> Option<i64> {
 
 /// Updates one key until the logs of all nodes begin after `offset`.
 pub fn compact_past(voters: &Voters, offset: i64) {
-    wait_for("the log to begin later", s(90), || {
+    wait_for("the log to begin later", || {
         put(voters, "filler", Some(&[7; 8192])).ok()?;
         let mut ids = voters.ids();
         ids.all(|id| log_start(voters, id) > Some(offset))
@@ -72,8 +71,8 @@ pub fn compact_past(voters: &Voters, offset: i64) {
 }
 
 pub fn upgrade(voters: &Voters) {
-    wait_for("the upgrade", s(60), || {
-        let upgraded = run(voters.client(&["quorum", "upgrade"]), "", s(60));
+    wait_for("the upgrade", || {
+        let upgraded = run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT);
         upgraded.status.success().then_some(())
     });
 }
@@ -88,7 +87,8 @@ pub fn set_compact(voters: &Voters, delete_retention_ms: &str) {
     );
 }
 
-/// Loses all disks, and starts the voters with the backup. What `format` said.
+/// Kills and wipes all voters, and restores them from `backup`. Returns the output of the last
+/// `quorate format`.
 pub fn restore(voters: &mut Voters, backup: &Path) -> TestResult<String> {
     let ids: Vec<i32> = voters.ids().collect();
     voters.kill_all(&ids)?;
@@ -111,8 +111,8 @@ pub fn save(voters: &Voters, backup: &Path) {
     ask(voters, &["snapshot", "save", &backup.to_string_lossy()]);
 }
 
-/// # Panics
-/// Unless `quorate tail`, our library and librdkafka all read exactly `expected` from `from` on.
+/// Asserts that `quorate tail`, the client library and librdkafka all read exactly `expected`,
+/// starting at offset `from`.
 pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult {
     let tailed = ask(voters, &["tail", "--from", &from.to_string()]);
     let values = tailed.lines().filter_map(|line| line.split_once(": "));
@@ -138,35 +138,33 @@ pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult
     })?;
     assert_eq!(String::from_utf8_lossy(&read.expect("records")), expected);
 
-    let (consumer, deadline) = (
-        consumer_from(&voters.bootstrap(), from),
-        Deadline::after(s(60)),
-    );
+    let consumer = consumer_from(&voters.bootstrap(), from);
     let mut read = Vec::new();
-    loop {
-        deadline.check("librdkafka reads to the end");
-        match consumer.poll(Duration::from_millis(100)) {
-            Some(Ok(message)) => {
-                read.extend([message.payload().unwrap_or_default(), b"\n"].concat())
+    wait_for("librdkafka reads to the end", || {
+        loop {
+            match consumer.poll(Duration::from_millis(100))? {
+                Ok(message) => read.extend([message.payload().unwrap_or_default(), b"\n"].concat()),
+                Err(KafkaError::PartitionEOF(_)) => return Some(()),
+                Err(error) => {
+                    assert_passing(&error);
+                    return None;
+                }
             }
-            Some(Err(KafkaError::PartitionEOF(_))) => break,
-            Some(Err(error)) => assert_passing(&error),
-            None => {}
         }
-    }
+    });
     assert_eq!(String::from_utf8_lossy(&read), expected, "librdkafka");
     Ok(())
 }
 
 #[test]
 fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 100))?;
     assert!(commit_offset(voters.port(1), "g", 17).is_none());
     save(&voters, &backup);
     let saved = read_all(&voters.bootstrap());
-    // The lost records have a later epoch than the backup knows.
+    // The restart gives the lost records a later epoch than any in the backup.
     voters.stop(1)?;
     voters.start_all()?;
     voters.append(&lines("lost", 50))?;
@@ -185,7 +183,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
             None
         }
     };
-    wait_for("the last lost record", s(60), || {
+    wait_for("the last lost record", || {
         next_value().filter(|value| value == b"numbered")
     });
 
@@ -196,10 +194,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
     assert!(voters.leader()?.leader_epoch > lost.leader_epoch);
     voters.append(&lines("new", 80))?;
     for value in lines("new", 80).lines() {
-        assert_eq!(
-            wait_for("a new record", s(60), next_value),
-            value.as_bytes()
-        );
+        assert_eq!(wait_for("a new record", next_value), value.as_bytes());
     }
     assert_all_read(&voters, lost.high_watermark.0, &lines("new", 80))?;
 
@@ -208,7 +203,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
     assert_eq!((first.error, first.offset > GAP), (0, true));
     assert_eq!(leader_client(&voters)?.produce(&numbered(1))?, first);
 
-    // The backup of a restored quorum has a gap inside.
+    // The backup of a restored quorum contains an offset gap.
     save(&voters, &backup);
     let saved = read_all(&voters.bootstrap());
     assert_eq!(saved.len(), 181);
@@ -222,7 +217,13 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
 
 #[test]
 fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
-    let (mut voters, dir) = (voters(3).setting(SMALL).start()?, scratch_dir());
+    let (mut voters, dir) = (
+        fixed_voters(3)
+            .detection(FailureDetection::Fixed)
+            .setting(SMALL)
+            .start()?,
+        scratch_dir(),
+    );
     let backup = dir.path().join("backup");
     set_compact(&voters, "0");
     put(&voters, "stays", Some(b"old"))?;
@@ -237,7 +238,7 @@ fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
     assert_eq!([origin(2)?, origin(3)?], [origin(1)?; 2]);
 
     // The tombstone expires, and the value before it must not come back.
-    let values = wait_for("the tombstone to expire", s(90), || {
+    let values = wait_for("the tombstone to expire", || {
         compact_past(&voters, put(&voters, "filler", Some(b"")).ok()?);
         let mut records = read_all(&voters.bootstrap());
         records.retain(|record| record.key.as_deref() != Some(b"filler"));
@@ -257,7 +258,7 @@ fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
 
 #[test]
 fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let backup = dir.path().join("backup");
     voters.append("saved\n")?;
     save(&voters, &backup);
@@ -271,7 +272,7 @@ fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestRe
 
 #[test]
 fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let backup = dir.path().join("backup");
     upgrade(&voters);
     voters.append(&lines("old", 20))?;
@@ -279,7 +280,7 @@ fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> Tes
     let set = |setting| ask(&voters, &["quorum", "policy", "--set", setting]);
     set("cleanup.policy=delete");
     set("retention.ms=500");
-    wait_for("retention", s(60), || {
+    wait_for("retention", || {
         log_start(&voters, 1).filter(|start| *start >= position)
     });
     set("retention.ms=3600000");
@@ -291,7 +292,7 @@ fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> Tes
 
 #[test]
 fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let backup = dir.path().join("backup");
     voters.append(&lines("old", 20))?;
     let position = voters.leader()?.high_watermark.0;
@@ -301,7 +302,7 @@ fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> 
     let set = |setting| ask(&voters, &["quorum", "policy", "--set", setting]);
     set("cleanup.policy=delete");
     set("retention.ms=500");
-    wait_for("retention", s(60), || {
+    wait_for("retention", || {
         ask(&voters, &["tail"]).is_empty().then_some(())
     });
     set("retention.ms=3600000");
@@ -312,14 +313,13 @@ fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> 
 #[test]
 fn changes_of_the_policy_at_once_all_count() -> TestResult {
     let voters = voters(3).start()?;
-    upgrade(&voters);
     let names = ["retention.ms", "retention.bytes", "delete.retention.ms"];
     for round in 0..30 {
         let settings = names.map(|name| format!("{name}={}", 90_000_000 + round));
         thread::scope(|scope| {
             for setting in &settings {
                 let command = voters.client(&["quorum", "policy", "--set", setting]);
-                scope.spawn(|| run(command, "", s(60)).expect_success());
+                scope.spawn(|| run(command, "", WAIT_LIMIT).expect_success());
             }
         });
         let policy = ask(&voters, &["quorum", "policy"]);
@@ -329,7 +329,7 @@ fn changes_of_the_policy_at_once_all_count() -> TestResult {
     Ok(())
 }
 
-/// Holds back the Fetch requests that pass a relay.
+/// The state with which a test holds back the Fetch requests that pass through a relay.
 #[derive(Default)]
 struct Hold {
     is_on: AtomicBool,
@@ -347,9 +347,7 @@ fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
             client.read_exact(&mut request)?;
             if request[..2] == [0, 1] && hold.is_on.load(SeqCst) {
                 hold.held.fetch_add(1, SeqCst);
-                wait_for("the release", s(120), || {
-                    (!hold.is_on.load(SeqCst)).then_some(())
-                });
+                wait_for("the release", || (!hold.is_on.load(SeqCst)).then_some(()));
             }
             server.write_all(&[&size[..], &request].concat())?;
         }
@@ -365,7 +363,7 @@ fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
 }
 
 fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
-    let mut voters = voter().setting(SMALL).format()?;
+    let mut voters = voter().setting(SMALL).configure()?;
     let (listener, hold) = (TcpListener::bind("127.0.0.1:0")?, Arc::<Hold>::default());
     let (front, peer) = (listener.local_addr()?, voters.peer_address(1));
     voters.set(
@@ -389,9 +387,7 @@ fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() ->
         hold.is_on.store(true, SeqCst);
         let printed = thread::scope(|scope| {
             let command = scope.spawn(|| ask(&voters, &arguments));
-            wait_for("a Fetch", s(60), || {
-                (hold.held.load(SeqCst) > 0).then_some(())
-            });
+            wait_for("a Fetch", || (hold.held.load(SeqCst) > 0).then_some(()));
             let moved = put(&voters, "moved", Some(b"meanwhile")).expect("an offset");
             compact_past(&voters, moved.max(last));
             hold.is_on.store(false, SeqCst);
@@ -401,7 +397,7 @@ fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() ->
             "snapshot" => &backup,
             _ => printed.trim(),
         };
-        quorate(&["snapshot", "inspect", path], "", s(30)).expect_success();
+        quorate(&["snapshot", "inspect", path], "", WAIT_LIMIT).expect_success();
         let content = fs::read(path)?;
         assert!(
             content.windows(9).any(|bytes| bytes == b"meanwhile"),
@@ -419,10 +415,8 @@ fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
     hold.is_on.store(true, SeqCst);
     let command = voters.client(&["snapshot", "save", &backup.to_string_lossy()]);
     let saved = thread::scope(|scope| {
-        let command = scope.spawn(|| run(command, "", s(120)));
-        wait_for("a Fetch", s(60), || {
-            (hold.held.load(SeqCst) > 0).then_some(())
-        });
+        let command = scope.spawn(|| run(command, "", WAIT_LIMIT));
+        wait_for("a Fetch", || (hold.held.load(SeqCst) > 0).then_some(()));
         ask(
             &voters,
             &["quorum", "policy", "--set", "delete.retention.ms=1"],
@@ -438,7 +432,7 @@ fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
 
 #[test]
 fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     voters.append(&lines("saved", 10))?;
     let mut starts = Vec::new();
     for name in ["first", "second"] {
@@ -462,7 +456,7 @@ fn save_follows_a_link_and_keeps_off_a_file_that_another_save_writes() -> TestRe
     let refused = run(
         voters.client(&["snapshot", "save", &link.to_string_lossy()]),
         "",
-        s(60),
+        WAIT_LIMIT,
     );
     assert!(
         refused.stderr.contains("another save writes"),
@@ -475,10 +469,10 @@ fn save_follows_a_link_and_keeps_off_a_file_that_another_save_writes() -> TestRe
     Ok(())
 }
 
-/// The file that `quorate start` leaves for commands has no keys of security.
+/// The configuration file that `quorate start` writes for other commands has no security settings.
 #[test]
 fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer() -> TestResult {
-    let (mut voter, dir) = (voter().start()?, scratch_dir());
+    let (mut voter, dir) = (fixed_voter().start()?, scratch_dir());
     voter.append("secret\n")?;
     let backup = dir.path().join("backup").display().to_string();
     ask(&voter, &["snapshot", "save", &backup]);
@@ -503,7 +497,7 @@ fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer()
     )?;
     for start in ["first", "second"] {
         voter.start(1)?;
-        wait_for(&format!("a lock at the {start} start"), s(30), || {
+        wait_for(&format!("a lock at the {start} start"), || {
             let ready = get(&voter.admin_address(1), "/readyz?verbose").ok()?;
             assert_ne!(ready.status, 200);
             ready.body.contains("acls.txt is missing").then_some(())

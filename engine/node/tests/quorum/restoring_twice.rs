@@ -1,7 +1,11 @@
-//! The gap after a backup follows the clock, unless an operator names it.
+//! Tests the offset gap after a restore, which is derived from the clock unless an operator sets
+//! it.
 
-use crate::common::{TestResult, format, read_all, s, scratch_dir, voter, voters, wait_for};
-use crate::restoring::{lines, log_start, put, restore, save};
+use crate::common::{
+    FailureDetection, TestResult, fixed_voter, fixed_voters, format, read_all, scratch_dir,
+    wait_for,
+};
+use crate::quorum::restoring::{lines, log_start, put, restore, save};
 use quorate_storage::{FileDisk, read_history};
 use quorate_testbed::Voters;
 use std::fs;
@@ -22,7 +26,12 @@ fn snapshots(voters: &Voters, id: i32) -> TestResult<usize> {
 #[test]
 fn later_restore_gives_out_no_number_of_an_earlier_one() -> TestResult {
     for count in [1, 3] {
-        let (mut voters, dir) = (voters(count).start()?, scratch_dir());
+        let (mut voters, dir) = (
+            fixed_voters(count)
+                .detection(FailureDetection::Fixed)
+                .start()?,
+            scratch_dir(),
+        );
         let backup = dir.path().join("backup");
         voters.append(&lines("saved", 10))?;
         save(&voters, &backup);
@@ -35,7 +44,7 @@ fn later_restore_gives_out_no_number_of_an_earlier_one() -> TestResult {
             assert_eq!(read_all(&voters.bootstrap())[..10], saved);
             voters.append(&lines("lost", 50))?;
             used = voters.leader()?.high_watermark.0;
-            let history = wait_for("the id of the history", s(30), || {
+            let history = wait_for("the id of the history", || {
                 let stored = read_history(&FileDisk, &voters.log_dir(1)).ok()?;
                 Some(stored.history.id).filter(|id| *id != 0)
             });
@@ -48,7 +57,10 @@ fn later_restore_gives_out_no_number_of_an_earlier_one() -> TestResult {
 
 #[test]
 fn voter_that_comes_late_takes_the_gap_of_its_quorum() -> TestResult {
-    let (mut voters, dir) = (voters(3).start()?, scratch_dir());
+    let (mut voters, dir) = (
+        fixed_voters(3).detection(FailureDetection::Fixed).start()?,
+        scratch_dir(),
+    );
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 10))?;
     save(&voters, &backup);
@@ -58,27 +70,29 @@ fn voter_that_comes_late_takes_the_gap_of_its_quorum() -> TestResult {
         assert!(said.contains("follows the clock"), "{said}");
         voters.start(id)?;
     }
-    let first = wait_for("a record", s(60), || put(&voters, "key", Some(b"1")).ok());
+    let first = put(&voters, "key", Some(b"1"))?;
     format_again(&voters, 3, &backup, &[])?;
     voters.start(3)?;
     let start = log_start(&voters, 1).ok_or("no status")?;
     assert!((start..start + 10).contains(&first));
-    wait_for("the same start", s(60), || {
+    wait_for("the same start", || {
         log_start(&voters, 3).filter(|own| *own == start)
     });
     voters.kill_all(&[1])?;
-    let second = wait_for("a record", s(60), || put(&voters, "key", Some(b"2")).ok());
+    let second = put(&voters, "key", Some(b"2"))?;
     assert!((first + 1..first + 20).contains(&second));
     assert_eq!(read_all(&voters.address(2)).len(), 12);
     for id in [2, 3] {
-        assert_eq!(snapshots(&voters, id)?, 1, "the first copy is removed");
+        wait_for("the first copy is removed", || {
+            (snapshots(&voters, id).ok()? == 1).then_some(())
+        });
     }
     Ok(())
 }
 
 #[test]
 fn explicit_gap_keeps_its_numbers() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 10))?;
     let before = voters.leader()?;
@@ -96,7 +110,7 @@ fn explicit_gap_keeps_its_numbers() -> TestResult {
 
 #[test]
 fn spare_takes_its_gap_at_its_first_start() -> TestResult {
-    let (mut voters, dir) = (voter().start()?, scratch_dir());
+    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let (backup, spare) = (
         dir.path().join("backup"),
         voters.data_dir(1).with_extension("spare"),

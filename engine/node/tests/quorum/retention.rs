@@ -1,8 +1,10 @@
-//! What a running quorum removes, and what its readers see of that.
+//! Tests retention and compaction in a running quorum, and their effect on readers.
 
-use crate::common::{RawClient, TestResult, call, read_all, run, s, voters, wait_for};
+use crate::common::{
+    RawClient, TestResult, WAIT_LIMIT, call, fault_voters, read_all, run, voters, wait_for,
+};
 use quorate_format::{BatchBuilder, NewRecord};
-use quorate_testbed::{TOPIC, Voters};
+use quorate_testbed::{Process, TOPIC, Voters, VotersBuilder};
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsRequest,
     ListOffsetsResponse, ListOffsetsTopic,
@@ -11,19 +13,20 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-fn quorum_with(policy: [&str; 2]) -> Result<Voters, Box<dyn std::error::Error>> {
-    let voters = voters(3)
+fn quorum_with(voters: VotersBuilder, policy: [&str; 2]) -> TestResult<Voters> {
+    let voters = voters
         .setting("internal.metadata.log.segment.bytes=262144")
         .setting("metadata.log.max.record.bytes.between.snapshots=65536")
         .start()?;
+    // `quorate start` enables conditions on keys, which exclude retention.
+    let unconditional = ["quorum", "policy", "--set", "conditions=off"];
+    run(voters.client(&unconditional), "", WAIT_LIMIT).expect_success();
     let set = ["quorum", "policy", "--set", policy[0], "--set", policy[1]];
-    for arguments in [&["quorum", "upgrade"][..], &set] {
-        run(voters.client(arguments), "", s(30)).expect_success();
-    }
+    run(voters.client(&set), "", WAIT_LIMIT).expect_success();
     Ok(voters)
 }
 
-/// Appends a record with a value of so many bytes; 0: a tombstone.
+/// Appends a record whose value has `bytes` bytes, or a tombstone if `bytes` is 0.
 fn put(voters: &Voters, timestamp: i64, key: &str, bytes: usize) {
     let (mut builder, value) = (BatchBuilder::produced(), vec![b'x'; bytes]);
     builder.push(NewRecord {
@@ -33,7 +36,7 @@ fn put(voters: &Voters, timestamp: i64, key: &str, bytes: usize) {
         headers: &[],
     });
     let batch = builder.build();
-    wait_for("an append", s(60), || {
+    wait_for("an append", || {
         let mut client =
             RawClient::connect(&voters.address(voters.try_leader()?.leader_id)).ok()?;
         (client.produce(&batch).ok()?.error == 0).then_some(())
@@ -56,7 +59,7 @@ fn listed(voters: &Voters, timestamp: i64) -> Option<i64> {
     partition.error_code.is_none().then_some(partition.offset.0)
 }
 
-/// The base offsets of a node's segments.
+/// Returns the base offsets of a node's segments.
 fn segments(voters: &Voters, id: i32) -> Vec<i64> {
     let files = fs::read_dir(voters.log_dir(id)).expect("a log").flatten();
     let base = |file: fs::DirEntry| {
@@ -71,38 +74,44 @@ fn segments(voters: &Voters, id: i32) -> Vec<i64> {
 
 #[test]
 fn retention_empties_a_quiet_log_whatever_its_timestamps_are() -> TestResult {
-    let mut voters = quorum_with(["cleanup.policy=delete", "retention.ms=2000"])?;
+    let mut voters = quorum_with(
+        fault_voters(3),
+        ["cleanup.policy=delete", "retention.ms=2000"],
+    )?;
     for timestamp in [1_700_000_000_000_000, -1].repeat(5) {
         put(&voters, timestamp, "key", 100_000);
     }
-    wait_for("empty logs", s(60), || {
+    wait_for("empty logs", || {
         let end = listed(&voters, LATEST_TIMESTAMP)?;
         let are_empty = voters.ids().all(|id| segments(&voters, id) == [end]);
         (are_empty && listed(&voters, EARLIEST_TIMESTAMP)? == end).then_some(())
     });
     assert_eq!(
-        run(voters.client(&["tail"]), "", s(30)).expect_success(),
+        run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success(),
         ""
     );
     let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
-    run(voters.client(&keep), "", s(30)).expect_success();
+    run(voters.client(&keep), "", WAIT_LIMIT).expect_success();
     voters.stop(1)?;
     voters.kill_all(&[2, 3])?;
     voters.start_all()?;
     put(&voters, 1, "new", 1);
-    let printed = run(voters.client(&["tail"]), "", s(30)).expect_success();
+    let printed = run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success();
     assert!(printed.ends_with(": new = x\n"), "{printed}");
     Ok(())
 }
 
 #[test]
 fn quiet_log_compacts_and_keeps_only_its_last_tombstone() -> TestResult {
-    let voters = quorum_with(["cleanup.policy=compact", "delete.retention.ms=0"])?;
+    let voters = quorum_with(
+        voters(3),
+        ["cleanup.policy=compact", "delete.retention.ms=0"],
+    )?;
     for (key, bytes) in [("a", 1), ("b", 1), ("b", 2), ("a", 0), ("c", 0)] {
         put(&voters, 1, key, bytes);
     }
-    wait_for("the state and the last record", s(60), || {
-        let printed = run(voters.client(&["tail"]), "", s(30)).expect_success();
+    wait_for("the state and the last record", || {
+        let printed = run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success();
         let records = printed.lines().filter_map(|line| line.split_once(": "));
         let records: Vec<&str> = records.map(|(_, record)| record).collect();
         (records == ["b = xx", "c = (no value)"]).then_some(())
@@ -113,15 +122,18 @@ fn quiet_log_compacts_and_keeps_only_its_last_tombstone() -> TestResult {
 
 #[test]
 fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
-    let voters = quorum_with(["cleanup.policy=compact", "delete.retention.ms=600000"])?;
+    let voters = quorum_with(
+        voters(3),
+        ["cleanup.policy=compact", "delete.retention.ms=600000"],
+    )?;
     put(&voters, 1, "user", 1);
     for number in 0..30 {
         put(&voters, 1, &format!("filler {number}"), 100_000);
     }
     put(&voters, 1, "moved", 1);
     put(&voters, 1, "last", 1_000_000);
-    // The full pipe stops the command within its first response.
-    let mut tail = voters.client(&["tail"]).stdout(Stdio::piped()).spawn()?;
+    // The command blocks on the full pipe while it prints its first Fetch response.
+    let mut tail = Process::spawn(voters.client(&["tail"]).stdout(Stdio::piped()))?;
     let mut lines = BufReader::new(tail.stdout.take().expect("a pipe")).lines();
     assert!(lines.next().expect("a record")?.ends_with("user = x"));
     put(&voters, 1, "user", 0);
@@ -129,8 +141,8 @@ fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
         put(&voters, 1, "spacer", 100_000);
     }
     put(&voters, 1, "moved", 2);
-    let end = wait_for("the end", s(60), || listed(&voters, LATEST_TIMESTAMP));
-    wait_for("compaction", s(60), || {
+    let end = wait_for("the end", || listed(&voters, LATEST_TIMESTAMP));
+    wait_for("compaction", || {
         put(&voters, 1, "more", 100_000);
         let mut bases = voters.ids().flat_map(|id| segments(&voters, id));
         bases.all(|base| base > end).then_some(())
@@ -145,30 +157,39 @@ fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
 
 #[test]
 fn policy_that_no_majority_has_is_neither_confirmed_nor_shown() -> TestResult {
-    let mut voters = quorum_with(["cleanup.policy=delete", "retention.ms=3600000"])?;
+    let mut voters = quorum_with(
+        fault_voters(3),
+        ["cleanup.policy=delete", "retention.ms=3600000"],
+    )?;
     let leader = voters.leader()?.leader_id;
     voters.kill_all(&voters.others(leader))?;
     let set = ["quorum", "policy", "--set", "cleanup.policy=keep"];
-    let finished = run(voters.client(&set), "", s(60));
+    let finished = run(voters.client(&set), "", WAIT_LIMIT);
     assert!(!finished.status.success(), "{finished:?}");
-    let shown = run(voters.client(&["quorum", "policy"]), "", s(60));
+    let shown = run(voters.client(&["quorum", "policy"]), "", WAIT_LIMIT);
     assert!(!shown.stdout.contains("cleanup.policy=keep"), "{shown:?}");
     Ok(())
 }
 
 #[test]
 fn retention_is_raised_although_the_last_leader_is_dead() -> TestResult {
-    let mut voters = quorum_with(["cleanup.policy=delete", "retention.ms=600000"])?;
+    let mut voters = quorum_with(
+        fault_voters(3),
+        ["cleanup.policy=delete", "retention.ms=600000"],
+    )?;
     voters.kill(voters.leader()?.leader_id)?;
     let raise = ["quorum", "policy", "--set", "retention.ms=700000"];
-    let printed = run(voters.client(&raise), "", s(60)).expect_success();
+    let printed = run(voters.client(&raise), "", WAIT_LIMIT).expect_success();
     assert!(printed.contains("retention.ms=700000"), "{printed}");
     Ok(())
 }
 
 #[test]
 fn dead_voter_that_was_removed_delays_no_policy() -> TestResult {
-    let mut voters = quorum_with(["cleanup.policy=keep", "retention.ms=600000"])?;
+    let mut voters = quorum_with(
+        fault_voters(3),
+        ["cleanup.policy=keep", "retention.ms=600000"],
+    )?;
     let dead = voters.leader()?.leader_id;
     voters.kill(dead)?;
     let others = voters.ids().filter(|id| *id != dead);
@@ -179,7 +200,7 @@ fn dead_voter_that_was_removed_delays_no_policy() -> TestResult {
     let remove = ["quorum", "reassign", "--voters", &others, "--wait"];
     let delete = ["quorum", "policy", "--set", "cleanup.policy=delete"];
     for arguments in [&remove[..], &delete] {
-        run(voters.client(arguments), "", s(60)).expect_success();
+        run(voters.client(arguments), "", WAIT_LIMIT).expect_success();
     }
     Ok(())
 }
@@ -189,6 +210,6 @@ fn misspelt_setting_is_named_with_the_right_ones() -> TestResult {
     let voters = voters(1).start()?;
     let set = voters.client(&["quorum", "policy", "--set", "retention.m=5"]);
     let words = ["retention.m cannot be set", "retention.ms"];
-    crate::common::assert_refused(&run(set, "", s(30)), &words);
+    crate::common::assert_refused(&run(set, "", WAIT_LIMIT), &words);
     Ok(())
 }

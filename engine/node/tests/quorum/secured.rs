@@ -1,10 +1,10 @@
-//! Encrypted listeners, logins and rights, with real processes.
+//! Tests TLS listeners, logins and permissions, with users and ACL rules in files.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+#![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Dev, Load, QUORATE, Secured, TestResult, Way, call, quorate, read_all, run, s, scrape,
-    scratch_dir, voters, wait_for, wait_for_log,
+    Dev, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT, Way, call, fault_voters,
+    quorate, read_all, run, s, scrape, scratch_dir, voters, wait_for,
 };
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions, Search};
@@ -29,8 +29,9 @@ const WAYS: [Way; 4] = [
     Way::Certificate,
 ];
 
-/// Records of each client, and how many of all are acknowledged when the leader is killed.
+/// The number of records that each client appends.
 const RECORDS: usize = 300;
+/// The total number of acknowledged records after which the leader is killed.
 const RECORDS_BEFORE: usize = 400;
 
 fn address(text: &str) -> (String, u16) {
@@ -40,7 +41,7 @@ fn address(text: &str) -> (String, u16) {
 
 #[test]
 fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
-    let mut secured = Secured::start(3)?;
+    let mut secured = Secured::of(fault_voters(3))?;
     let acked = AtomicUsize::new(0);
     let clients = WAYS.map(|way| (way, secured.bootstrap(way), secured.security(way)));
     let old = secured.voters.leader()?;
@@ -63,7 +64,7 @@ fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
                     batch.push(NewRecord::value(1, value.as_bytes()));
                     client.produce(batch.build().into()).await?;
                     acked.fetch_add(1, Ordering::Relaxed);
-                    // It is sent on to listeners like its own.
+                    // A client is redirected only to listeners of the kind that it connected to.
                     let leader = client.leader_address().expect("connected").clone();
                     assert!(bootstrap.contains(&(leader.host, leader.port)), "{way:?}");
                 }
@@ -74,7 +75,7 @@ fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
         for client in clients {
             scope.spawn(move || append(client));
         }
-        wait_for("enough records", s(60), || {
+        wait_for("enough records", || {
             (acked.load(Ordering::Relaxed) >= RECORDS_BEFORE).then_some(())
         });
         secured.voters.kill(old.leader_id)?;
@@ -97,7 +98,7 @@ fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
     Ok(())
 }
 
-/// What a connection that sends `bytes`, one each second, is left alone for.
+/// Sends one of `bytes` per second, and returns how long the node keeps the connection open.
 fn linger(address: &str, bytes: &[u8]) -> Duration {
     let mut stream = TcpStream::connect(address).expect("a connection");
     stream.set_read_timeout(Some(s(1))).expect("a limit");
@@ -117,12 +118,12 @@ fn linger(address: &str, bytes: &[u8]) -> Duration {
 
 #[test]
 fn who_is_refused_learns_why_and_nobody_else_notices() -> TestResult {
-    let secured = Secured::start(3)?;
+    let mut secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
     let load = Load::start(&secured.voters.bootstrap(), 1);
     let first = |way| secured.voters.listener(1, way);
     let slow = thread::scope(|scope| -> TestResult<_> {
         let (secure, mutual) = (first("SECURE"), first("MUTUAL"));
-        // The start of a TLS handshake that never comes whole.
+        // These bytes start a TLS handshake that is never completed.
         let hello = [&[0x16, 3, 1, 1, 0, 1, 0, 0, 0xfc][..], &[3; 60]].concat();
         let silent = scope.spawn(move || linger(&secure, &[]));
         let slow = scope.spawn(move || linger(&mutual, &hello));
@@ -133,7 +134,7 @@ fn who_is_refused_learns_why_and_nobody_else_notices() -> TestResult {
             let mut tail = Command::new(QUORATE);
             tail.args(["tail", "--bootstrap-server", address, "--command-config"])
                 .arg(path);
-            let finished = run(tail, "", s(30));
+            let finished = run(tail, "", WAIT_LIMIT);
             assert!(!finished.status.success(), "{name}");
             assert!(
                 !finished.stderr.contains("secret"),
@@ -171,8 +172,9 @@ fn who_is_refused_learns_why_and_nobody_else_notices() -> TestResult {
         "did not finish the TLS handshake",
         "the bytes belong to TLS",
     ] {
-        wait_for_log(&secured.voters, 1, &[part]);
+        secured.voters.wait_for_log(1, &[part]);
     }
+    secured.voters.stop(1)?;
     let log = secured.voters.log(1);
     assert!(!log.contains("secret") && !log.contains("a guess"));
     Ok(())
@@ -201,45 +203,44 @@ fn make_certificate(secured: &Secured, days: &str) -> TestResult<Vec<u8>> {
         "--dir",
     ]);
     certs.arg(dir.path());
-    run(certs, "", s(20)).expect_success();
+    run(certs, "", WAIT_LIMIT).expect_success();
     Ok(fs::read(dir.path().join("localhost.pem"))?)
 }
 
 #[test]
 fn certificates_and_users_change_without_a_restart() -> TestResult {
-    let secured = Secured::start(3)?;
+    let secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
     assert_eq!(certificate_days(&secured), 824);
     let path = secured.file("localhost.pem");
     let loaded = |days| {
-        wait_for("the new certificate", s(10), || {
+        wait_for("the new certificate", || {
             (certificate_days(&secured) == days).then_some(())
         })
     };
     fs::write(&path, make_certificate(&secured, "100")?)?;
     loaded(99);
     fs::write(&path, "no certificate")?;
-    wait_for("a refusal", s(10), || {
-        let log = secured.voters.log(1);
-        log.contains("The previous ones stay").then_some(())
-    });
+    secured.voters.wait_for_log(1, &["The previous ones stay"]);
     assert_eq!(certificate_days(&secured), 99);
-    run(secured.client(SCRAM, &["tail"])?, "", s(20)).expect_success();
+    run(secured.client(SCRAM, &["tail"])?, "", WAIT_LIMIT).expect_success();
     fs::write(&path, make_certificate(&secured, "10")?)?;
     for id in secured.voters.ids() {
         secured.voters.signal(id, rustix::process::Signal::HUP)?;
     }
     loaded(9);
-    wait_for_log(&secured.voters, 1, &["the certificate ends soon"]);
+    secured
+        .voters
+        .wait_for_log(1, &["the certificate ends soon"]);
 
     let servers = secured.voters.bootstrap();
     let add = ["user", "add", "bob", "--bootstrap-server", &servers];
-    let changed = quorate(&add, "bob's secret\n", s(30)).expect_success();
+    let changed = quorate(&add, "bob's secret\n", WAIT_LIMIT).expect_success();
     assert_eq!(changed, "changed node 1\nchanged node 2\nchanged node 3\n");
     let rule = "allow READ topic * User:bob";
     quorate(
         &["acl", "add", rule, "--bootstrap-server", &servers],
         "",
-        s(30),
+        WAIT_LIMIT,
     )
     .expect_success();
     let settings = secured.settings(SCRAM);
@@ -253,7 +254,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
             .args(arguments)
             .args(["--bootstrap-server", &secured.bootstrap(SCRAM)]);
         command.arg("--command-config").arg(secured.file("bob"));
-        run(command, input, s(30))
+        run(command, input, WAIT_LIMIT)
     };
     as_bob(&["tail"], "").expect_success();
     let refused = as_bob(&["append"], "x\n").stderr;
@@ -263,10 +264,10 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
         refused.contains("CLUSTER_AUTHORIZATION_FAILED"),
         "{refused}"
     );
-    // Who may alter the cluster needs no right on the topic to find the leader.
+    // A user who may alter the cluster can find the leader without a permission on the topic.
     for (what, rule) in [("remove", rule), ("add", "allow ALTER cluster * User:bob")] {
         let command = ["acl", what, rule, "--bootstrap-server", &servers];
-        quorate(&command, "", s(30)).expect_success();
+        quorate(&command, "", WAIT_LIMIT).expect_success();
     }
     as_bob(&["quorum", "describe"], "").expect_success();
     let users = as_bob(&["user", "list"], "").expect_success();
@@ -277,7 +278,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
     quorate(
         &["user", "remove", "bob", "--bootstrap-server", &servers],
         "",
-        s(30),
+        WAIT_LIMIT,
     )
     .expect_success();
     let refused = as_bob(&["tail"], "").stderr;
@@ -287,8 +288,8 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 
 #[test]
 fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestResult {
-    let mut secured = Secured::start(3)?;
-    secured.voters.stop_all()?;
+    // A new leader waits for a fetch timeout before it changes the rules in the files.
+    let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed))?;
     for id in 1..=3 {
         secured.voters.set(id, "super.users=User:localhost")?;
         let rules = "allow ALL topic * User:*\nallow ALL cluster * User:*\n";
@@ -305,7 +306,7 @@ fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestRes
         quorate(
             &["acl", "add", &rule, "--bootstrap-server", &servers],
             "",
-            s(30),
+            WAIT_LIMIT,
         )
         .expect_success();
     };
@@ -318,9 +319,12 @@ fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestRes
             },
         )
     };
+    wait_for("the leader lists all nodes", || {
+        (metadata(None).brokers.len() == 3).then_some(())
+    });
     let topic_id = metadata(None).topics[0].topic_id;
 
-    // The right ends while the Fetch waits.
+    // The permission is revoked while the Fetch is waiting for records.
     let partition = FetchPartition {
         partition_max_bytes: 1 << 20,
         ..Default::default()
@@ -337,7 +341,7 @@ fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestRes
         ..Default::default()
     };
     let fetching = thread::spawn(move || call::<FetchResponse>(port, fetch));
-    wait_for("the waiting Fetch", s(10), || {
+    wait_for("the waiting Fetch", || {
         let page = scrape(&secured.voters.admin_address(leader));
         page.iter()
             .any(|(name, count)| name.contains("consumer_fetches") && *count > 0.0)
@@ -347,7 +351,7 @@ fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestRes
     run(
         secured.client(SCRAM, &["append"])?,
         &"x".repeat(10_000),
-        s(20),
+        WAIT_LIMIT,
     )
     .expect_success();
     let fetched = fetching.join().expect("a response");
@@ -371,23 +375,19 @@ fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestRes
 #[test]
 fn rules_that_stop_a_voter_are_refused() -> TestResult {
     const RULE: &str = "allow CLUSTER_ACTION cluster * User:two\n";
-    let mut secured = Secured::start(3)?;
+    let mut secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
     let mut certs = Command::new(QUORATE);
     certs.args(["certs", "--node", "two,localhost,127.0.0.1", "--dir"]);
     certs.arg(secured.file(""));
-    run(certs, "", s(20)).expect_success();
+    run(certs, "", WAIT_LIMIT).expect_success();
     let rules = |secured: &Secured, id| secured.voters.data_dir(id).join("acls.txt");
     let others = fs::read_to_string(rules(&secured, 1))?;
     for id in secured.voters.ids() {
         fs::write(rules(&secured, id), format!("{others}{RULE}"))?;
     }
-    let loaded = |secured: &Secured, count: usize| {
-        wait_for("the rules", s(10), || {
-            let log = secured.voters.log(1);
-            log.contains(&format!("{count} rules")).then_some(())
-        });
-    };
-    loaded(&secured, 3);
+    for id in secured.voters.ids() {
+        secured.voters.wait_for_log(id, &["3 rules"]);
+    }
     let store = format!(
         "ssl.keystore.location={}",
         secured.file("two.pem").display()
@@ -397,26 +397,22 @@ fn rules_that_stop_a_voter_are_refused() -> TestResult {
     secured.voters.restart(2)?;
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(2)?;
-    // Two followers may never talk to each other.
+    // Two followers might never connect to each other, so one of the two nodes must be the leader.
     let peer = match secured.voters.leader()?.leader_id {
         2 => 1,
         leader => leader,
     };
     fs::write(rules(&secured, peer), &others)?;
-    wait_for("a refusal", s(10), || {
-        let fault = "the rules deny CLUSTER_ACTION to User:two, which is node 2";
-        secured.voters.log(peer).contains(fault).then_some(())
-    });
-    // A node that starts with such rules has not met the voter yet.
+    let fault = "the rules deny CLUSTER_ACTION to User:two, which is node 2";
+    secured.voters.wait_for_log(peer, &[fault]);
+    // A starting node accepts such rules, because it does not know the voter's principal yet.
     for id in [1, 3] {
         fs::write(rules(&secured, id), &others)?;
         secured.voters.stop(id)?;
         secured.voters.restart(id)?;
     }
-    wait_for("the voter says who keeps it out", s(20), || {
-        let fault = "its access rules deny CLUSTER_ACTION to this node";
-        secured.voters.log(2).contains(fault).then_some(())
-    });
+    let fault = "its access rules deny CLUSTER_ACTION to this node";
+    secured.voters.wait_for_log(2, &[fault]);
     Ok(())
 }
 
@@ -432,7 +428,7 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
         client.args(command.split(' '));
         client.args(["--bootstrap-server", &dev.voters[0].address]);
         client.arg("--command-config").arg(&settings);
-        run(client, input, s(30)).expect_success()
+        run(client, input, WAIT_LIMIT).expect_success()
     };
     client("append", "secured\n");
     client("user add bob", "secret\n");
@@ -441,7 +437,7 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
         let mut add = Command::new(QUORATE);
         add.args(["dev", "--add-voter", "--dir"])
             .arg(dir.path().join("data"));
-        run(add, "", s(60))
+        run(add, "", WAIT_LIMIT)
     };
     for id in 1..=3 {
         fs::write(file(id, "acls.txt"), "allow READ topic * User:bob\n")?;
@@ -471,11 +467,11 @@ fn a_secured_quorum_of_one_machine_can_grow() -> TestResult {
     assert!(quorum.contains("\n    4  "), "{quorum}");
     assert!(client("tail", "").contains("secured"));
     let append = ["append", "--bootstrap-server", &dev.voters[0].address];
-    assert!(!quorate(&append, "plain\n", s(30)).status.success());
+    assert!(!quorate(&append, "plain\n", WAIT_LIMIT).status.success());
     Ok(())
 }
 
-/// The voters are in the log, which names no second address for them.
+/// The voter set in the log has one address per voter, so the migration cannot use a second port.
 #[test]
 fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
     let dir = scratch_dir();
@@ -483,9 +479,8 @@ fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
     certs
         .args(["certs", "--node", "node,127.0.0.1", "--dir"])
         .arg(dir.path());
-    run(certs, "", s(20)).expect_success();
-    let mut voters = voters(3).start()?;
-    run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    run(certs, "", WAIT_LIMIT).expect_success();
+    let mut voters = fault_voters(3).start()?;
     let load = Load::start_idempotent(&voters.bootstrap(), 2);
     let dir = dir.path().display();
     let encrypted = format!(
@@ -508,7 +503,7 @@ fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
     let plain = quorate(
         &["quorum", "describe", "--bootstrap-controller", &peer],
         "",
-        s(30),
+        WAIT_LIMIT,
     );
     assert!(
         plain.stderr.contains("the bytes belong to TLS"),
@@ -532,7 +527,7 @@ fn failed_handshake_with_one_bootstrap_server_ends_no_command() -> TestResult {
     let mut tail = Command::new(QUORATE);
     tail.args(["tail", "--bootstrap-server", &servers, "--command-config"]);
     tail.arg(secured.file("alice"));
-    run(tail, "", s(30)).expect_success();
+    run(tail, "", WAIT_LIMIT).expect_success();
     let _ = server.join().expect("it was asked");
     Ok(())
 }
@@ -554,7 +549,7 @@ fn follower_that_lacks_a_rule_or_a_user_ends_no_command() -> TestResult {
         append
             .arg("--command-config")
             .arg(secured.settings_file(SCRAM)?);
-        run(append, "line\n", s(30)).expect_success();
+        run(append, "line\n", WAIT_LIMIT).expect_success();
     }
     Ok(())
 }
@@ -607,7 +602,7 @@ fn command_gets_the_topic_from_the_leader_if_the_first_node_hides_it() -> TestRe
     let observer = secured.voters.listener(2, SCRAM.listener());
     let settings = secured.settings_file(SCRAM)?;
     // The observer must find its leader first.
-    wait_for("an append", s(30), || {
+    wait_for("an append", || {
         let mut append = Command::new(QUORATE);
         append
             .args([
@@ -617,7 +612,10 @@ fn command_gets_the_topic_from_the_leader_if_the_first_node_hides_it() -> TestRe
                 "--command-config",
             ])
             .arg(&settings);
-        run(append, "line\n", s(30)).status.success().then_some(())
+        run(append, "line\n", WAIT_LIMIT)
+            .status
+            .success()
+            .then_some(())
     });
     Ok(())
 }

@@ -1,13 +1,11 @@
-//! Timeouts below the defaults: an idle quorum keeps its leader, which goes on serving readers.
+//! Tests that an idle quorum with short timeouts keeps its leader and continues to serve readers.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+#![allow(clippy::disallowed_methods)] // These tests use real time.
 
-use crate::common;
-
-use common::{RawClient, TestResult, pause, s, voters};
+use crate::common::{RawClient, TestResult, pause, s, voters, wait_for};
 use std::time::{Duration, Instant};
 
-/// Shorter than the time for which Kafka's followers have an idle leader hold their Fetches.
+/// Timeouts that are shorter than the maximum wait in the Fetch requests of Kafka's followers.
 const LINES: &str = "
 controller.quorum.fetch.timeout.ms=400
 controller.quorum.election.timeout.ms=400
@@ -17,20 +15,21 @@ controller.quorum.request.timeout.ms=400
 #[test]
 fn an_idle_quorum_with_short_timeouts_keeps_its_leader_and_serves_readers() -> TestResult {
     let voters = voters(3).setting(LINES).start()?;
-    // The time of the elections.
+    // Wait until the initial elections are over.
     let mut before = voters.leader()?;
-    let begun = Instant::now();
-    let mut calm = begun;
-    while calm.elapsed() < s(1) {
-        assert!(begun.elapsed() < s(20), "no leader stays");
-        let now = voters.leader()?;
+    let mut elected_at = Instant::now();
+    wait_for("a leader that stays for a second", || {
+        let now = voters.try_leader()?;
         if now.leader_epoch != before.leader_epoch {
-            (before, calm) = (now, Instant::now());
+            before = now;
+            elected_at = Instant::now();
         }
-    }
+        (elected_at.elapsed() >= s(1)).then_some(())
+    });
     let address = voters.address(before.leader_id);
     let mut reader = RawClient::connect(&address).expect("a connection");
     let start = Instant::now();
+    // The idle time is the input: it lasts ten fetch timeouts.
     while start.elapsed() < s(4) {
         let read = reader.fetch(before.high_watermark.0, 0).expect("an answer");
         assert_eq!(read.error, 0, "after {:?}", start.elapsed());

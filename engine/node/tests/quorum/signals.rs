@@ -1,8 +1,6 @@
-//! Signals to a running node: which of them stop it, and what its directory is like afterwards.
+//! Tests which signals stop a node, and in which state they leave its directory.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{TestResult, quorate, s, voters, wait_for};
+use crate::common::{TestResult, WAIT_LIMIT, quorate, voters};
 use rustix::process::Signal;
 
 #[test]
@@ -10,16 +8,14 @@ fn sighup_is_logged_and_the_node_continues() -> TestResult {
     let mut voters = voters(3).start()?;
     let leader = voters.leader()?.leader_id;
     voters.signal(leader, Signal::HUP)?;
-    wait_for("a line about SIGHUP", s(20), || {
-        voters.log(leader).contains("SIGHUP").then_some(())
-    });
+    voters.wait_for_log(leader, &["SIGHUP"]);
     voters.append("after SIGHUP\n")?;
     voters.wait_until_caught_up(leader)?;
     voters.stop_all()?;
     Ok(())
 }
 
-/// The followers are stopped, so the leader finds no successor and would wait for one.
+/// The followers are paused, so the leader would keep waiting for a successor.
 #[test]
 fn second_signal_skips_the_transfer_and_closes_the_log_cleanly() -> TestResult {
     let mut voters = voters(3).start()?;
@@ -31,12 +27,12 @@ fn second_signal_skips_the_transfer_and_closes_the_log_cleanly() -> TestResult {
     for id in voters.others(leader) {
         voters.pause(id)?;
     }
-    // Two numbers, so that the kernel does not make one signal of both.
+    // The signals differ, because the kernel may merge two identical ones.
     voters.signal(leader, Signal::TERM)?;
     voters.signal(leader, Signal::INT)?;
     let status = voters.wait_for_end(leader)?;
     let log = voters.log(leader);
-    // Which of them comes first is the kernel's choice.
+    // The kernel decides which signal is delivered first.
     assert!(matches!(status.code(), Some(130 | 143)), "{status}: {log}");
     assert!(log.contains("without handing over leadership"), "{log}");
     let last = log.lines().last().expect("a line");
@@ -44,7 +40,7 @@ fn second_signal_skips_the_transfer_and_closes_the_log_cleanly() -> TestResult {
     let dir = voters.log_dir(leader);
     assert!(dir.join(".quorate_cleanshutdown").exists(), "{log}");
     let verify = ["log".as_ref(), "verify".as_ref(), dir.as_os_str()];
-    let verified = quorate(&verify, "", s(20)).expect_success();
+    let verified = quorate(&verify, "", WAIT_LIMIT).expect_success();
     assert!(verified.contains(" closed cleanly"), "{verified}");
     Ok(())
 }

@@ -1,8 +1,10 @@
-//! A leader that hangs sends no reset. Voters and our client must leave it, and no other one.
+//! Tests the detection of a hung leader, whose connections stay open. Voters and clients must
+//! abandon such a leader, but never a healthy one.
 
 use crate::common::keys::client_with;
 use crate::common::{
-    TOPIC, TestResult, client_config, pause, quorate, read_all, s, voters, wait_for, wait_for_log,
+    TOPIC, TestResult, WAIT_LIMIT, client_config, fault_voters, pause, quorate, read_all, s,
+    wait_for,
 };
 use quorate_client::{ClientOptions, batch};
 use quorate_testbed::{Network, Voters, Way};
@@ -10,15 +12,17 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use std::time::Duration;
 
 fn quorum() -> TestResult<Voters> {
-    let voters = voters(3).setting("controller.quorum.fetch.timeout.ms=");
-    let voters = voters.network(Network::default()).alone().start()?;
+    let voters = fault_voters(3)
+        .network(Network::default())
+        .alone()
+        .start()?;
     voters
         .ids()
         .try_for_each(|id| voters.wait_until_caught_up(id))?;
     Ok(voters)
 }
 
-/// No timeout of the client can help it.
+/// The client's timeouts are longer than the test, so they cannot cause the failover.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_kind_of_call_follows_to_the_successor() -> TestResult {
     let voters = quorum()?;
@@ -54,7 +58,7 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
     let voters = quorum()?;
     let before = voters.leader()?;
     let (leader, followers) = (before.leader_id, voters.others(before.leader_id));
-    // Round trips of 10 to 90 ms.
+    // Inject round-trip times of 10 to 90 ms. Each pause is the duration of one such delay.
     for step in 0..200 {
         let delay = Duration::from_millis(5 + step * 17 % 41);
         for (from, to) in followers
@@ -73,8 +77,8 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
         pause(delay);
     }
     voters.network().cut_off(followers[0], [leader]);
-    wait_for_log(&voters, followers[0], &["others still hear the leader"]);
-    // The follower passes its fetch timeout too.
+    voters.wait_for_log(followers[0], &["others still hear the leader"]);
+    // The partition lasts 3 s more, so that the follower's fetch timeout also expires.
     (0..60).for_each(|_| pause(Duration::from_millis(50)));
     voters.network().heal();
     voters.append("later\n")?;
@@ -89,14 +93,14 @@ fn librdkafka_and_commands_leave_a_leader_that_only_clients_reach() -> TestResul
     let leader = voters.leader()?.leader_id;
     // Clients learn of a voter once the leader knows its client listener.
     let producer: BaseProducer = client_config(&voters.address(leader)).create()?;
-    wait_for("the leader lists all voters", s(30), || {
+    wait_for("the leader lists all voters", || {
         let metadata = producer.client().fetch_metadata(None, s(5)).ok()?;
         (metadata.brokers().len() == 3).then_some(())
     });
     let commit = || {
         let sent = producer.send(BaseRecord::<(), _>::to(TOPIC).payload("value"));
         sent.map_err(|(error, _)| error)?;
-        producer.flush(s(60))
+        producer.flush(WAIT_LIMIT)
     };
     commit()?;
     voters.network().cut_off(leader, voters.others(leader));
@@ -104,6 +108,6 @@ fn librdkafka_and_commands_leave_a_leader_that_only_clients_reach() -> TestResul
     let other = voters.address(voters.others(leader)[0]);
     assert!(read_all(&other).len() >= 2);
     let append = ["append", "--bootstrap-server", &voters.address(leader)];
-    quorate(&append, "later\n", s(60)).expect_success();
+    quorate(&append, "later\n", WAIT_LIMIT).expect_success();
     Ok(())
 }

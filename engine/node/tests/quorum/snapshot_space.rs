@@ -1,9 +1,7 @@
-//! Snapshots and the space that they need or free.
+//! Tests how snapshots interact with the log's size limit, and how failed snapshots are handled.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{RawClient, TestResult, get, run, s, scrape, voter, wait_for};
-use crate::damaged_snapshots::{compacted_quorum, files, flip, put};
+use crate::common::{RawClient, TestResult, WAIT_LIMIT, get, run, scrape, voter, wait_for};
+use crate::quorum::damaged_snapshots::{compacted_quorum, files, flip, put};
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_testbed::Voters;
 use std::fs;
@@ -14,13 +12,11 @@ static VALUE: [u8; 50_000] = [b'x'; 50_000];
 fn compacted_node(settings: &str) -> TestResult<Voters> {
     let node = voter().setting(settings).start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
-    for arguments in [&["quorum", "upgrade"][..], &policy] {
-        run(node.client(arguments), "", s(30)).expect_success();
-    }
+    run(node.client(&policy), "", WAIT_LIMIT).expect_success();
     Ok(node)
 }
 
-/// Returns the error code.
+/// Appends a record for `key`, and returns the error code of the response.
 fn write(client: &mut RawClient, key: usize, value: Option<&[u8]>) -> i16 {
     let mut builder = BatchBuilder::produced();
     builder.push(NewRecord {
@@ -34,17 +30,17 @@ fn write(client: &mut RawClient, key: usize, value: Option<&[u8]>) -> i16 {
 
 #[test]
 fn compacted_log_stays_below_its_size_limit_and_takes_tombstones_at_it() -> TestResult {
-    // The configured segment is larger than the limit, and no snapshot is due by its interval.
+    // The segment size and the snapshot interval are both larger than the limit.
     let node = compacted_node("log.max.bytes=2000000")?;
     let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
     let mut write_soon = |key, value| {
-        wait_for("an append", s(30), || {
+        wait_for("an append", || {
             (write(&mut client, key, value) == 0).then_some(())
         });
     };
     (0..100).for_each(|_| write_soon(0, Some(&VALUE[..])));
     let mut keys = 0;
-    wait_for("the live records to fill the limit", s(60), || {
+    wait_for("the live records to fill the limit", || {
         let error = write(&mut client, keys, Some(&VALUE));
         keys += usize::from(error == 0);
         let is_live = || scrape(&admin)["quorate_snapshot_bytes"] > 1.75e6;
@@ -54,7 +50,7 @@ fn compacted_log_stays_below_its_size_limit_and_takes_tombstones_at_it() -> Test
     for key in 0..30 {
         assert_eq!(write(&mut client, key, None), 0, "tombstone {key}");
     }
-    wait_for("an append", s(30), || {
+    wait_for("an append", || {
         (write(&mut client, 40, Some(&VALUE)) == 0).then_some(())
     });
     Ok(())
@@ -65,7 +61,7 @@ fn failing_snapshots_are_reported_until_one_succeeds() -> TestResult {
     let node = compacted_node("metadata.log.max.record.bytes.between.snapshots=65536")?;
     let admin = node.admin_address(1);
     put(&node, 0..10);
-    // A snapshot cannot be written into a directory.
+    // Directories with the names of the next snapshots make those snapshots fail.
     let end = node.leader()?.high_watermark.0;
     let epoch = node.leader()?.leader_epoch.0;
     let name = |end: i64| format!("{end:020}-{epoch:010}.checkpoint.part");
@@ -74,7 +70,7 @@ fn failing_snapshots_are_reported_until_one_succeeds() -> TestResult {
         .collect();
     blocked.iter().try_for_each(fs::create_dir)?;
     put(&node, 0..40);
-    let said = wait_for("the failure to be reported", s(30), || {
+    let said = wait_for("the failure to be reported", || {
         let ready = get(&admin, "/readyz?verbose").ok()?;
         (ready.status != 200).then_some(ready.body)
     });
@@ -83,7 +79,7 @@ fn failing_snapshots_are_reported_until_one_succeeds() -> TestResult {
     assert_eq!(samples["quorate_snapshot_failing"], 1.0);
     assert!(samples["quorate_snapshot_failures_total"] >= 1.0);
     blocked.iter().try_for_each(fs::remove_dir)?;
-    wait_for("a snapshot", s(30), || {
+    wait_for("a snapshot", || {
         let ready = get(&admin, "/readyz").ok()?;
         (ready.status == 200 && !files(&node, 1, "checkpoint").is_empty()).then_some(())
     });
@@ -96,23 +92,21 @@ fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
     voters.kill(1)?;
     let left = files(&voters, 1, "log").pop().expect("a segment");
     put(&voters, std::iter::repeat_n(0, 300));
-    wait_for("the log to begin later", s(60), || {
+    wait_for("the log to begin later", || {
         let first = files(&voters, 2, "log").into_iter().next()?;
         (first.file_name() > left.file_name()).then_some(())
     });
     voters.kill_all(&[2, 3])?;
-    // Voter 1 gets the first pieces of a snapshot whose end is damaged.
+    // Voter 1 downloads the first chunks of a snapshot whose end is damaged.
     voters.set(1, "controller.quorum.fetch.max.bytes=65536")?;
     for snapshot in files(&voters, 2, "checkpoint") {
         flip(&snapshot, 300_000);
     }
     voters.start(1)?;
     voters.start(2)?;
-    wait_for("a download", s(60), || {
-        voters.log(1).contains("loading a snapshot").then_some(())
-    });
+    voters.wait_for_log(1, &["loading a snapshot"]);
     voters.kill(2)?;
-    wait_for("no unfinished download", s(30), || {
+    wait_for("no unfinished download", || {
         let is_alone = get(&voters.admin_address(1), "/readyz?verbose").ok()?;
         let is_alone = is_alone.body.contains("[-]leader");
         (is_alone && files(&voters, 1, "part").is_empty()).then_some(())
@@ -125,12 +119,12 @@ fn batch_that_passes_the_size_limit_can_be_deleted() -> TestResult {
     let node = compacted_node("log.max.bytes=500000")?;
     let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
     assert_eq!(write(&mut client, 0, Some(&vec![7; 900_000])), 0);
-    wait_for("a snapshot", s(60), || {
+    wait_for("a snapshot", || {
         (scrape(&admin)["quorate_snapshot_bytes"] > 9e5).then_some(())
     });
     assert_eq!(write(&mut client, 1, Some(b"x")), POLICY_VIOLATION);
     assert_eq!(write(&mut client, 0, None), 0);
-    wait_for("an append", s(60), || {
+    wait_for("an append", || {
         (write(&mut client, 1, Some(b"x")) == 0).then_some(())
     });
     Ok(())
@@ -141,7 +135,7 @@ fn states_of_many_producers_do_not_use_up_the_size_limit() -> TestResult {
     let node = compacted_node("log.max.bytes=100000")?;
     let mut client = RawClient::connect(&node.address(1))?;
     let is_large = || scrape(&node.admin_address(1))["quorate_snapshot_bytes"] > 100_000.0;
-    // Snapshots can lag behind the appends. The last 500 come beside one that exceeds the limit.
+    // Snapshots can lag behind the appends, so append 500 more after one has exceeded the limit.
     let mut end = None;
     for count in 0..20_000 {
         if count % 500 == 0 && end.is_none() && is_large() {
@@ -157,7 +151,7 @@ fn states_of_many_producers_do_not_use_up_the_size_limit() -> TestResult {
             ..NewRecord::value(1, b"")
         });
         let batch = builder.build();
-        wait_for("an append", s(30), || {
+        wait_for("an append", || {
             (client.produce(&batch).ok()?.error == 0).then_some(())
         });
     }

@@ -1,12 +1,14 @@
-//! Millions of updates of the same keys beside readers, while a voter is replaced: the disks hold
-//! little more than the state, and every reader ends with it.
+//! Updates the keys of a compacted log many times, while consumers read and a voter is replaced.
+//! Disk usage must stay proportional to the live state, and every consumer must end with that
+//! state.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
+#![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Background, TestResult, assert_passing, client_config, consumer_from, quorate, run, s, voters,
-    wait_for,
+    Background, TestResult, WAIT_LIMIT, assert_passing, client_config, consumer_from, fault_voters,
+    run, wait_for,
 };
+use crate::quorum::transfer::ensure_leader;
 use quorate_client as client;
 use quorate_client::{Client, ClientOptions};
 use quorate_format::{Decompressor, batches};
@@ -21,23 +23,23 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Updates, unless `UPDATES` says how many.
+/// The default number of updates. The environment variable `UPDATES` overrides it.
 const UPDATES: u64 = 400_000;
 const KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 200;
 const SEGMENT_BYTES: u64 = 8 << 20;
 
-/// Updates in a second, at most. Whoever appends faster than the nodes can make snapshots finds a
-/// larger log.
+/// The maximum number of updates per second. The log would grow beyond the expected size if the
+/// producer outpaced the snapshots.
 const PACE: u64 = 50_000;
 
 /// The key that is written last.
 const END: &[u8] = b"end";
 
-/// The number of the latest update of each key; 0 if it is deleted.
+/// The number of each key's latest update, or 0 if the key does not exist.
 type State = Vec<u64>;
 
-/// Key and value of an update. A few delete their keys.
+/// Returns the key and the value of an update. Every 97th update is a tombstone.
 fn update(number: u64) -> (u64, Option<Vec<u8>>) {
     let chance = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
     let mut value = format!("{number} ").into_bytes();
@@ -48,7 +50,7 @@ fn update(number: u64) -> (u64, Option<Vec<u8>>) {
     )
 }
 
-/// Takes a record that a reader got. Whether it was the last.
+/// Applies a consumed record to `state`. Returns whether the record is the end marker.
 fn take(state: &mut State, key: &[u8], value: Option<&[u8]>) -> bool {
     if key == END {
         return true;
@@ -66,7 +68,7 @@ fn take(state: &mut State, key: &[u8], value: Option<&[u8]>) -> bool {
     false
 }
 
-/// A consumer of librdkafka that reads from the beginning to the last record.
+/// Reads the log up to the end marker with librdkafka, and returns the resulting state.
 fn read_with_librdkafka(bootstrap: &str) -> State {
     let consumer = consumer_from(bootstrap, 0);
     let mut state = vec![0; KEYS as usize];
@@ -83,7 +85,7 @@ fn read_with_librdkafka(bootstrap: &str) -> State {
     }
 }
 
-/// The same with the client library.
+/// Reads the log up to the end marker with the client library, and returns the resulting state.
 fn read_with_client(addresses: &[(String, u16)]) -> State {
     let mut state = vec![0; KEYS as usize];
     let read = async {
@@ -116,7 +118,7 @@ fn read_with_client(addresses: &[(String, u16)]) -> State {
     state
 }
 
-/// Bytes of the files that hold records.
+/// Returns the total size of the segments and snapshots in `dir`.
 fn bytes_kept(dir: &PathBuf) -> u64 {
     let files = fs::read_dir(dir).into_iter().flatten().flatten();
     let holds = |name: &str| name.ends_with(".log") || name.contains(".checkpoint");
@@ -127,30 +129,25 @@ fn bytes_kept(dir: &PathBuf) -> u64 {
 }
 
 fn ask(voters: &Voters, arguments: &[&str]) {
-    run(voters.client(arguments), "", s(60)).expect_success();
+    run(voters.client(arguments), "", WAIT_LIMIT).expect_success();
 }
 
-/// The disk of a voter is lost, and it gets a new one.
+/// Removes a follower from the voter set, wipes its directory, and adds it again.
 fn replace(voters: &mut Voters) -> TestResult {
     let leader = voters.leader()?.leader_id;
     let id = leader % 3 + 1;
     ask(voters, &["quorum", "remove-voter", "--id", &id.to_string()]);
     voters.kill(id)?;
     fs::remove_dir_all(voters.data_dir(id))?;
-    let config = voters.config(id).to_string_lossy().into_owned();
-    let arguments = [
-        "format",
-        "--config",
-        &*config,
-        "--cluster-id",
-        "from-quorum",
-    ];
-    quorate(&arguments, "", s(30)).expect_success();
     voters.start(id)?;
-    wait_for("the new disk to belong to a voter", s(120), || {
+    let epoch = voters.leader()?.leader_epoch;
+    wait_for("the new disk to belong to a voter", || {
         let arguments = ["quorum", "add-voter", "--id", &id.to_string()];
-        let added = run(voters.client(&arguments), "", s(60));
-        added.status.success().then_some(())
+        let added = run(voters.client(&arguments), "", WAIT_LIMIT);
+        let leader = voters.leader().ok()?;
+        // An election can fail the command although the change is committed.
+        let is_done = added.status.success() || leader.leader_epoch > epoch;
+        (is_done && leader.current_voters.len() == 3).then_some(())
     });
     Ok(())
 }
@@ -159,12 +156,11 @@ fn replace(voters: &mut Voters) -> TestResult {
 fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> TestResult {
     let updates = std::env::var("UPDATES");
     let updates = updates.map_or(UPDATES, |count| count.parse().expect("a number"));
-    let mut voters = voters(3)
+    let mut voters = fault_voters(3)
         .setting(format!("metadata.log.segment.bytes={SEGMENT_BYTES}"))
-        // Kafka's 20 MiB are as much as the whole state here.
+        // Kafka's default of 20 MiB is as large as this test's whole state.
         .setting("metadata.log.max.record.bytes.between.snapshots=4194304")
         .start()?;
-    ask(&voters, &["quorum", "upgrade"]);
     ask(
         &voters,
         &["quorum", "policy", "--set", "cleanup.policy=compact"],
@@ -179,6 +175,7 @@ fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> Test
         let mut largest = 0;
         while !stop.load(Ordering::Acquire) {
             largest = dirs.iter().map(bytes_kept).fold(largest, u64::max);
+            // This is the sampling interval.
             std::thread::sleep(Duration::from_millis(20));
         }
         largest
@@ -217,13 +214,14 @@ fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> Test
             due = Instant::now();
         }
         if number.is_multiple_of(PACE / 100) {
+            // Limit the producer to `PACE` updates per second.
             due += Duration::from_millis(10);
             producer.poll(due.saturating_duration_since(Instant::now()));
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
         }
     }
     send(END, Some(b"."));
-    producer.flush(s(120))?;
+    producer.flush(WAIT_LIMIT)?;
 
     let largest = {
         largest.stop();
@@ -240,10 +238,7 @@ fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> Test
         );
     }
     for id in 1..=3 {
-        wait_for("it to lead", s(60), || {
-            run(voters.transfer(id), "", s(30));
-            (voters.try_leader()?.leader_id == id).then_some(())
-        });
+        ensure_leader(&voters, id);
         let read = read_with_librdkafka(&voters.address(id));
         assert!(read == state, "a reader of voter {id} has another state");
     }

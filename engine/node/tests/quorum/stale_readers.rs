@@ -1,28 +1,21 @@
-//! Readers are shown what a majority has, and are never told the past by a leader that has been
-//! replaced and does not know it.
+//! Tests that readers see only committed records, and that a leader which is unaware of its
+//! replacement returns no stale high watermark.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{RawClient, TestResult, batch, s, voters, wait_for};
+use crate::common::{FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, voters, wait_for};
 use quorate_testbed::Voters;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// How often the leader is replaced.
+/// The number of times that the leader is replaced.
 const ROUNDS: usize = 4;
-
-/// A leader without followers gives up after 3 s.
-const LEADERSHIP: Duration = Duration::from_millis(3_500);
 
 fn client(voters: &Voters, id: i32) -> RawClient {
     RawClient::connect(&voters.address(id)).expect("a connection")
 }
 
-/// Appends at whichever of these voters leads; the record's offset.
+/// Appends a record at whichever of the voters `ids` leads, and returns its offset.
 fn append(voters: &Voters, ids: &[i32]) -> i64 {
-    wait_for("another leader commits", s(20), || {
+    wait_for("another leader commits", || {
         let addresses = ids.iter().map(|id| voters.address(*id));
         let mut clients = addresses.filter_map(|address| RawClient::connect(&address).ok());
         let produced = clients.find_map(|mut client| {
@@ -33,20 +26,31 @@ fn append(voters: &Voters, ids: &[i32]) -> i64 {
     })
 }
 
-/// The question waits in the socket of a leader that stands still. When it goes on, another one has
-/// been elected, and its own time is not over yet.
+/// A Fetch waits in the socket of a paused leader. That leader resumes after a successor has been
+/// elected, but before its own timeout has expired.
 #[test]
 fn paused_leader_returns_no_stale_high_watermark_after_it_resumes() -> TestResult {
-    let voters = voters(3).start()?;
+    // Only the lease protects a Fetch, and the default failure detector does not wait for it.
+    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
     for _ in 0..ROUNDS {
-        let leader = voters.leader()?.leader_id;
-        let mut reader = client(&voters, leader);
-        let end = append(&voters, &[leader]) + 1;
-        assert_eq!(reader.fetch(end, 0).expect("an answer").high_watermark, end);
-
+        // An election may replace the leader at any moment before it is paused.
+        let (leader, mut reader, end) = wait_for("a leader that serves a read", || {
+            let offset = append(&voters, &[1, 2, 3]);
+            let leader = voters.try_leader()?.leader_id;
+            let mut reader = client(&voters, leader);
+            let answer = reader.fetch(offset + 1, 0).expect("an answer");
+            assert!(
+                answer.error != 0 || answer.high_watermark > offset,
+                "{answer:?}"
+            );
+            (answer.error == 0 && answer.high_watermark == offset + 1).then_some((
+                leader,
+                reader,
+                offset + 1,
+            ))
+        });
+        reader.wait_for_responses(WAIT_LIMIT)?;
         voters.pause(leader)?;
-        // Its threads do not stop at the same moment.
-        thread::sleep(Duration::from_millis(200));
         let question = thread::spawn(move || reader.fetch(end, 0));
         let news = append(&voters, &voters.others(leader));
         voters.resume(leader)?;
@@ -60,12 +64,14 @@ fn paused_leader_returns_no_stale_high_watermark_after_it_resumes() -> TestResul
     Ok(())
 }
 
-/// Whoever asks for fewer acknowledgements must not move what others see.
+/// A producer that requests fewer acknowledgements must not advance the high watermark.
 #[test]
 fn uncommitted_records_stay_invisible_for_every_acks_value() -> TestResult {
-    let voters = voters(3).start()?;
+    let voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let leader = voters.leader()?.leader_id;
     let end = append(&voters, &[leader]) + 1;
+    let resignations = || voters.log(leader).matches("Resigned").count();
+    let resignations_before = resignations();
     let followers = voters.others(leader);
     for follower in &followers {
         voters.pause(*follower)?;
@@ -84,15 +90,16 @@ fn uncommitted_records_stay_invisible_for_every_acks_value() -> TestResult {
         );
     }
     let mut reader = client(&voters, leader);
-    let start = Instant::now();
-    while start.elapsed() < LEADERSHIP {
+    wait_for("the leader resigns", || {
+        let has_resigned = resignations() > resignations_before;
         let answer = reader.fetch(end, 50).expect("an answer");
         assert!(
             answer.error != 0 || answer.high_watermark == end,
             "{answer:?}"
         );
         assert!(answer.high_watermark <= end, "{answer:?}");
-    }
+        has_resigned.then_some(())
+    });
     for follower in followers {
         voters.resume(follower)?;
     }

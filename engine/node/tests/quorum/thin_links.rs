@@ -1,20 +1,18 @@
-//! Voters on thin links: a batch that takes longer to travel than any timeout arrives all the same,
-//! and a link that is too thin counts as broken.
+//! Tests links with little bandwidth. A batch must arrive even if its transfer outlasts the
+//! timeouts, but a link below the minimum rate counts as broken.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common::{RawClient, TestResult, batch, s, voters, wait_for};
+use crate::common::{FailureDetection, RawClient, TestResult, WAIT_LIMIT, batch, voters, wait_for};
 use quorate_raft::RESPONSE_RATE_MIN;
 use quorate_testbed::{Network, Voters, Way};
 
-/// 10 Mbit/s.
+/// A bandwidth of 10 Mbit/s, in bytes per second.
 const THIN: u32 = 1_250_000;
 
-/// What takes 6.4 s on such a link: three fetch timeouts.
+/// A value size that takes 6.4 s, or three fetch timeouts, to send at 10 Mbit/s.
 const LARGE: usize = 8_000_000;
 
-/// What leaves voter `from` has so many bytes a second on each connection.
-fn thin_out(voters: &Voters, from: i32, bytes_per_s: u32) {
+/// Limits the outgoing bandwidth of voter `from` on each of its peer connections.
+fn limit_bandwidth(voters: &Voters, from: i32, bytes_per_s: u32) {
     for to in voters.others(from) {
         let way = Way {
             bytes_per_s,
@@ -26,18 +24,21 @@ fn thin_out(voters: &Voters, from: i32, bytes_per_s: u32) {
 
 fn client(voters: &Voters, id: i32) -> TestResult<RawClient> {
     let client = RawClient::connect(&voters.address(id))?;
-    client.wait_for_responses(s(60))?;
+    client.wait_for_responses(WAIT_LIMIT)?;
     Ok(client)
 }
 
 #[test]
 fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult {
-    let voters = voters(3).network(Network::default()).start()?;
+    let voters = voters(3)
+        .detection(FailureDetection::Fixed)
+        .network(Network::default())
+        .start()?;
     let before = voters.leader()?;
-    (1..=3).for_each(|id| thin_out(&voters, id, THIN));
-    // The response may say that it took too long. The batch goes on its way all the same.
+    (1..=3).for_each(|id| limit_bandwidth(&voters, id, THIN));
+    // The request may time out, but the batch is still replicated.
     client(&voters, before.leader_id)?.produce(&batch(&vec![7; LARGE]))?;
-    let after = wait_for("the commit", s(120), || {
+    let after = wait_for("the commit", || {
         let said = voters.describe(before.leader_id)?;
         (said.high_watermark > before.high_watermark).then_some(said)
     });
@@ -51,10 +52,13 @@ fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult 
 
 #[test]
 fn leader_on_a_link_below_the_stated_rate_is_replaced() -> TestResult {
-    let voters = voters(3).network(Network::default()).start()?;
+    let voters = voters(3)
+        .detection(FailureDetection::Fixed)
+        .network(Network::default())
+        .start()?;
     let before = voters.leader()?;
     let too_thin = u32::try_from(RESPONSE_RATE_MIN / 4)?;
-    thin_out(&voters, before.leader_id, too_thin);
+    limit_bandwidth(&voters, before.leader_id, too_thin);
     let mut producer = client(&voters, before.leader_id)?;
     producer.send_produce(&batch(&vec![7; LARGE]))?;
     let after = voters.leader_after(before.leader_epoch)?;

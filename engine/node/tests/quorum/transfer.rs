@@ -1,13 +1,9 @@
-//! `quorate quorum transfer` under load: the voter that is named leads, no producer is told of an
-//! error, and what cannot lead is refused without a word to any client.
+//! Tests `quorate quorum transfer` under load. The chosen voter must become the leader without
+//! errors for producers, and a refused transfer must not disturb clients.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{
-    Background, Finished, Load, RawClient, Record, TestResult, batch, read_all, run, s,
-    stop_and_compare, voters, wait_for,
+use crate::common::{
+    Background, FailureDetection, Finished, Load, RawClient, Record, TestResult, WAIT_LIMIT, batch,
+    read_all, run, stop_and_compare, voters, wait_for,
 };
 use quorate_client::blocking_client::BlockingClient;
 use quorate_security::ClientSecurity;
@@ -22,21 +18,30 @@ use std::time::Duration;
 
 const TRANSFERS: usize = 9;
 
-/// A machine whose disk stands still for a moment answers late.
-const RESPONSE_LIMIT: Duration = s(60);
-
 fn transfer(voters: &Voters, to: i32) -> Finished {
-    run(voters.transfer(to), "", s(20))
+    run(voters.transfer(to), "", WAIT_LIMIT)
 }
 
-/// Transfers until it succeeds, and returns what was said then. The leader stays when the
-/// successor does not catch up within an election timeout, for one because the disk stands still.
-fn transfer_at_last(voters: &Voters, to: i32) -> String {
-    wait_for("a transfer that succeeds", RESPONSE_LIMIT, || {
+/// Transfers the leadership, and returns the command's output. It repeats the command if the
+/// successor does not catch up within an election timeout, as happens when the disk stalls.
+fn transfer_when_caught_up(voters: &Voters, to: i32) -> String {
+    wait_for("a transfer that succeeds", || {
         let finished = transfer(voters, to);
         let is_late = finished.stderr.contains("does not catch up");
         (!is_late).then(|| finished.expect_success())
     })
+}
+
+/// Makes voter `id` the leader, unless it already leads.
+pub fn ensure_leader(voters: &Voters, id: i32) {
+    wait_for(&format!("voter {id} leads"), || {
+        if voters.try_leader()?.leader_id == id {
+            return Some(());
+        }
+        // A transfer fails while the voter lags, and another voter can win its election.
+        transfer(voters, id);
+        None
+    });
 }
 
 #[test]
@@ -48,7 +53,7 @@ fn the_named_voter_leads_and_no_producer_sees_a_failure() -> TestResult {
     for _ in 0..TRANSFERS {
         let before = voters.leader()?;
         let to = before.leader_id % 3 + 1;
-        let said = transfer_at_last(&voters, to);
+        let said = transfer_when_caught_up(&voters, to);
         assert!(said.starts_with(&format!("leader {to} ")), "{said}");
         load.wait_for_acks(100);
     }
@@ -59,7 +64,7 @@ fn the_named_voter_leads_and_no_producer_sees_a_failure() -> TestResult {
         "{own}"
     );
 
-    // A voter that is gone, and a node that is none.
+    // Transfers to a dead voter and to an unknown node are refused.
     let dead = before.leader_id % 3 + 1;
     voters.kill(dead)?;
     for (to, says) in [(dead, "does not catch up"), (9, "is not a voter")] {
@@ -70,21 +75,26 @@ fn the_named_voter_leads_and_no_producer_sees_a_failure() -> TestResult {
     assert_eq!(voters.leader()?.leader_epoch, before.leader_epoch);
     voters.restart(dead)?;
 
-    // Also: no producer was told of an error, or sent anything again.
+    // A failed record would be missing from the log, and a repeated one would appear twice.
     load.finish().assert_each_once(&read_all(&bootstrap));
     stop_and_compare(&mut voters)?;
     Ok(())
 }
 
-/// What a client without patience or a second try was told of each value that it sent.
-type Told = HashMap<Vec<u8>, i16>;
+/// The error code that a client without retries received for each value.
+type ErrorCodes = HashMap<Vec<u8>, i16>;
 
-/// Sends an append about every millisecond, whether those before get their responses or not, and
-/// waits for all responses. Counts the commits.
-fn send_on(address: &str, name: usize, commits: &AtomicU64, stop: &AtomicBool) -> io::Result<Told> {
+/// Sends about one append per millisecond until `stop` is set, and then collects the outstanding
+/// responses. Counts the successful responses in `commits` while it sends.
+fn send_until_stopped(
+    address: &str,
+    name: usize,
+    commits: &AtomicU64,
+    stop: &AtomicBool,
+) -> io::Result<ErrorCodes> {
     let mut client = RawClient::connect(address)?;
-    client.wait_for_responses(RESPONSE_LIMIT)?;
-    let (mut sent, mut told) = (Vec::new(), Told::new());
+    client.wait_for_responses(WAIT_LIMIT)?;
+    let (mut sent, mut told) = (Vec::new(), ErrorCodes::new());
     while !stop.load(Ordering::Acquire) {
         let value = format!("{name}-{}", sent.len()).into_bytes();
         client.send_produce(&batch(&value))?;
@@ -95,6 +105,7 @@ fn send_on(address: &str, name: usize, commits: &AtomicU64, stop: &AtomicBool) -
             told.insert(sent[told.len()].clone(), error);
         }
     }
+    client.wait_for_responses(WAIT_LIMIT)?;
     while told.len() < sent.len() {
         told.insert(sent[told.len()].clone(), client.receive_produce()?.error);
     }
@@ -116,23 +127,23 @@ fn appends_during_transfers_are_committed_once_or_refused() -> TestResult {
         .map(|(name, id)| {
             let address = voters.address(id);
             let commits = Arc::clone(&commits);
-            Background::start(move |stop| send_on(&address, name, &commits, stop))
+            Background::start(move |stop| send_until_stopped(&address, name, &commits, stop))
         })
         .collect();
     for _ in 0..TRANSFERS {
         let to = voters.leader()?.leader_id % 3 + 1;
-        transfer_at_last(&voters, to);
+        transfer_when_caught_up(&voters, to);
         let before = commits.load(Ordering::Relaxed);
-        wait_for("commits under the new leader", RESPONSE_LIMIT, || {
+        wait_for("commits under the new leader", || {
             let since = commits.load(Ordering::Relaxed) - before;
             (since >= COMMITS_BETWEEN).then_some(())
         });
     }
     clients.iter().for_each(Background::stop);
     let told = clients.into_iter().map(Background::join);
-    let told: Vec<Told> = told.map(|told| told.expect("all answers")).collect();
+    let told: Vec<ErrorCodes> = told.map(|told| told.expect("all answers")).collect();
 
-    // A busy machine may elect somebody in between, who then commits what was refused.
+    // On a busy machine an extra election can occur, whose winner may commit a refused record.
     let epochs = voters.leader()?.leader_epoch.0 - before.leader_epoch.0;
     let is_as_ordered = epochs == TRANSFERS as i32;
 
@@ -146,9 +157,9 @@ fn appends_during_transfers_are_committed_once_or_refused() -> TestResult {
         let value = String::from_utf8_lossy(value);
         match *error {
             0 => assert_eq!(count, 1, "{value:?} was acknowledged"),
-            // Who hands over has committed all that it took.
+            // A leader commits every record that it has accepted before it transfers leadership.
             NOT_LEADER if is_as_ordered => assert_eq!(count, 0, "{value:?} was refused"),
-            // A response that came too late for the request says nothing about the log.
+            // These errors leave it open whether the record was committed.
             NOT_LEADER | REQUEST_TIMED_OUT => {
                 assert!(count <= 1, "{value:?} is there {count} times");
             }
@@ -161,22 +172,26 @@ fn appends_during_transfers_are_committed_once_or_refused() -> TestResult {
     Ok(())
 }
 
-/// Whoever wants no responses (acks=0) learns that a node does not lead by the end of its
-/// connection.
+/// A producer with acks=0 gets no responses, so only a closed connection can tell it that the
+/// leader has changed.
 #[test]
 fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> TestResult {
     let voters = voters(3).start()?;
     let leader = voters.leader()?.leader_id;
     let mut client = RawClient::connect(&voters.address(leader)).expect("a connection");
+    let end = voters.leader()?.high_watermark;
     client.send_produce_with(0, &batch(b"heard")).expect("sent");
+    wait_for("the commit", || {
+        (voters.try_leader()?.high_watermark > end).then_some(())
+    });
     assert!(
         client
             .is_silent_for(Duration::from_millis(300))
             .expect("open")
     );
-    transfer_at_last(&voters, leader % 3 + 1);
+    transfer_when_caught_up(&voters, leader % 3 + 1);
     client.send_produce_with(0, &batch(b"lost")).expect("sent");
-    let is_silent = client.is_silent_for(RESPONSE_LIMIT).unwrap_or(false);
+    let is_silent = client.is_silent_for(WAIT_LIMIT).unwrap_or(false);
     assert!(!is_silent, "the connection stays open");
     let values = read_all(&voters.bootstrap()).into_iter();
     let values: Vec<_> = values.filter_map(|record| record.value).collect();
@@ -186,12 +201,12 @@ fn producer_with_acks_0_loses_its_connection_when_the_node_no_longer_leads() -> 
 
 #[test]
 fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let [away, third] = voters.others(voters.leader()?.leader_id)[..] else {
         unreachable!("three voters")
     };
     let (security, port) = (ClientSecurity::default(), voters.port(third));
-    let mut client = BlockingClient::connect("127.0.0.1", port, "test", s(30), &security)?;
+    let mut client = BlockingClient::connect("127.0.0.1", port, "test", WAIT_LIMIT, &security)?;
     let mut leader_and_nodes = || match client.ask(&MetadataRequest::default().into()) {
         Ok(ApiResponse::Metadata(said)) => {
             let nodes: Vec<i32> = said.brokers.iter().map(|one| one.node_id).collect();
@@ -199,16 +214,16 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
         }
         other => panic!("{other:?}"),
     };
-    wait_for("all nodes", s(60), || {
+    wait_for("all nodes", || {
         leader_and_nodes().1.contains(&away).then_some(())
     });
     voters.stop(away)?;
-    wait_for("the absence", s(60), || {
+    wait_for("the absence", || {
         (!leader_and_nodes().1.contains(&away)).then_some(())
     });
     voters.start(away)?;
-    wait_for("the new leader", s(60), || {
-        run(voters.transfer(away), "", s(30));
+    wait_for("the new leader", || {
+        run(voters.transfer(away), "", WAIT_LIMIT);
         let (leader, nodes) = leader_and_nodes();
         assert!(leader < 0 || nodes.contains(&leader), "{leader} {nodes:?}");
         (leader == away).then_some(())
@@ -219,11 +234,11 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
 #[tokio::test]
 async fn former_leader_passes_no_confirmation() -> TestResult {
     let voters = voters(3).start()?;
-    let mut client = common::keys::client_with(&voters, Default::default()).await?;
+    let mut client = crate::common::keys::client_with(&voters, Default::default()).await?;
     client.switch_to_controllers().await?;
     client.confirm_leader().await?;
     let next = voters.leader()?.leader_id % 3 + 1;
-    transfer_at_last(&voters, next);
+    transfer_when_caught_up(&voters, next);
     client.confirm_leader().await?;
     let found = client.leader_address().map(ToString::to_string);
     assert_eq!(found, Some(voters.peer_address(next)));

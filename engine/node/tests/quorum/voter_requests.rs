@@ -1,11 +1,10 @@
-//! Requests that change the voters, as Kafka's tools send them, right and wrong: each wrong one
-//! gets its error, and leaves the log as it was.
+//! Tests the requests with which Kafka's tools change the voter set. Each invalid request must get
+//! the right error and leave the log unchanged.
 
-#![allow(clippy::disallowed_methods)] // deadlines of the harness
-
-use crate::common;
-
-use common::{TestResult, run, s, voters, wait_for};
+use crate::common::{
+    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, run, voters, wait_for,
+};
+use crate::quorum::transfer::ensure_leader;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{DirectoryId, Epoch, ErrorCode, NodeId};
 use quorate_testbed::Voters;
@@ -20,7 +19,7 @@ fn ask(voters: &Voters, id: NodeId, request: impl Into<ApiRequest>) -> ErrorCode
     let address = voters.peer_address(id);
     let (host, port) = address.split_once(':').expect("HOST:PORT");
     let port = port.parse().expect("a port");
-    let client = BlockingClient::connect(host, port, "test", s(20), &Default::default());
+    let client = BlockingClient::connect(host, port, "test", WAIT_LIMIT, &Default::default());
     let answer = client.expect("a node").ask(&request.into());
     match answer.expect("an answer") {
         ApiResponse::AddRaftVoter(answer) => answer.error_code,
@@ -43,7 +42,7 @@ fn directory_of(voters: &Voters, id: NodeId) -> DirectoryId {
 
 fn add(voters: &Voters, id: NodeId) -> AddRaftVoterRequest {
     AddRaftVoterRequest {
-        timeout_ms: 5_000,
+        timeout_ms: 60_000,
         voter_id: id,
         voter_directory_id: directory_of(voters, id),
         ..Default::default()
@@ -60,12 +59,12 @@ fn remove(voters: &Voters, id: NodeId) -> RemoveRaftVoterRequest {
 
 fn level(max_version_level: i16, validate_only: bool) -> UpdateFeaturesRequest {
     UpdateFeaturesRequest {
-        timeout_ms: 5_000,
+        timeout_ms: 60_000,
         feature_updates: vec![FeatureUpdate {
             feature: "kraft.version".to_owned(),
             max_version_level,
             allow_downgrade: false,
-            // A change of either direction may be asked for.
+            // Type 1 is an upgrade, and type 2 is a safe downgrade.
             upgrade_type: if max_version_level == 0 { 2 } else { 1 },
         }],
         validate_only,
@@ -97,16 +96,16 @@ fn end_of_log(voters: &Voters) -> i64 {
 /// Conformance 56, 221, 222, 223, 225, 228, 229, 233, 239, 240, 241, 245, 247, 248, 249, 256, 257.
 #[test]
 fn each_wrong_request_gets_its_error_and_changes_nothing() -> TestResult {
-    let voters = voters(3).observers(2).start()?;
-    wait_for("the observers fetch", s(30), || {
+    let voters = fixed_voters(3).observers(2).start()?;
+    wait_for("the observers fetch", || {
         (voters.leader().ok()?.observers.len() == 2).then_some(())
     });
     let leader = voters.leader()?.leader_id;
     let epoch = voters.leader()?.leader_epoch;
     let follower = 1 + leader % 3;
-    let port = 9_999;
+    let port = voters.free_port(0);
 
-    // As long as the voters are fixed.
+    // Changes are refused while the voter set is fixed.
     let none = ErrorCode::NONE;
     let end = end_of_log(&voters);
     assert_eq!(
@@ -200,27 +199,29 @@ fn each_wrong_request_gets_its_error_and_changes_nothing() -> TestResult {
         ..add(&voters, 4)
     };
     assert_eq!(ask(&voters, leader, hasty), none);
-    wait_for("4 is a voter", s(30), || {
+    wait_for("4 is a voter", || {
         (voters.leader().ok()?.current_voters.len() == 4).then_some(())
     });
     assert_eq!(ask(&voters, leader, remove(&voters, 4)), none);
 
-    // The next election is stored without the voters.
-    run(voters.transfer(follower), "", s(30)).expect_success();
+    // The next election is stored in the newer format, which does not list the voters.
+    ensure_leader(&voters, follower);
     let state = voters.log_dir(follower).join("quorum-state");
-    wait_for("a newer quorum-state", s(30), || {
+    wait_for("a newer quorum-state", || {
         let state = fs::read_to_string(&state).ok()?;
         state.contains("\"data_version\":1").then_some(())
     });
     Ok(())
 }
 
-/// Conformance 234, 235, 242. Nobody responds, and then the leader gives up.
+/// Conformance 234, 235, 242. No other node responds, so the leader eventually resigns.
 #[test]
 fn change_that_no_majority_confirms_times_out() -> TestResult {
-    let voters = voters(3).observers(1).start()?;
+    let voters = voters(3)
+        .detection(FailureDetection::Fixed)
+        .observers(1)
+        .start()?;
     voters.wait_until_caught_up(4)?;
-    run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
     let leader = voters.leader()?.leader_id;
     let mut addition = add(&voters, 4);
     addition.timeout_ms = 700;
@@ -230,7 +231,7 @@ fn change_that_no_majority_confirms_times_out() -> TestResult {
     }
     assert_eq!(ask(&voters, leader, addition), ErrorCode::REQUEST_TIMED_OUT);
     let given_up = ask(&voters, leader, removal);
-    // The first one: the leader misses their Fetches before it resigns.
+    // `INVALID_REQUEST` means that the leader has noticed the silence but has not resigned yet.
     let errors = [ErrorCode::INVALID_REQUEST, ErrorCode::NOT_CONTROLLER];
     assert!(errors.contains(&given_up), "{given_up:?}");
     for id in (1..=4).filter(|id| *id != leader) {
@@ -240,19 +241,19 @@ fn change_that_no_majority_confirms_times_out() -> TestResult {
     Ok(())
 }
 
-/// Each refusal says what to do, and the log is as it was.
+/// Each refusal must name a remedy and leave the log unchanged.
 #[test]
 fn wrong_targets_are_refused_with_what_to_do() -> TestResult {
-    let mut voters = voters(3).start()?;
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     let refused = |voters: &Voters, arguments: &[&str]| {
-        let finished = run(voters.client(arguments), "", s(30));
+        let finished = run(voters.client(arguments), "", WAIT_LIMIT);
         assert!(!finished.status.success(), "{finished:?}");
         finished.stderr
     };
     let reassign = |target: &'static str| ["quorum", "reassign", "--voters", target];
     let said = refused(&voters, &reassign("1,2"));
     assert!(said.contains("Run quorate quorum upgrade first"), "{said}");
-    run(voters.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
 
     let end = end_of_log(&voters);
     for (target, says) in [
@@ -268,7 +269,7 @@ fn wrong_targets_are_refused_with_what_to_do() -> TestResult {
     let said = refused(&voters, &["quorum", "add-voter", "--id", "2"]);
     assert!(said.contains("it is a voter already"), "{said}");
 
-    // Without one of the two that live, the other would stand alone.
+    // Removing one of the two live voters would leave the other without a majority.
     let leader = voters.leader()?.leader_id;
     let dead = 1 + leader % 3;
     let live = 6 - leader - dead;

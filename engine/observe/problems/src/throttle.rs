@@ -1,44 +1,45 @@
-//! Bounds how often a line may come into the log: untrusted peers cause some as often as they like.
+//! Rate limiting for log lines, some of which untrusted peers can trigger at will.
 
 use quorate_raft::Instant;
 
-/// Lets so many lines of one kind through in an interval, and counts the others.
+/// A fixed-window rate limiter for log lines that also counts the suppressed lines.
 #[derive(Clone, Copy, Debug)]
 pub struct Throttle {
     interval_ms: u64,
     lines_max: u32,
-    begun: Option<Instant>,
-    told: u32,
-    untold: u64,
+    window_start: Option<Instant>,
+    admitted_lines: u32,
+    suppressed_lines: u64,
 }
 
 impl Throttle {
-    /// At most `lines_max` lines in `interval_ms`.
+    /// Creates a limiter that allows `lines_max` lines per `interval_ms`.
     #[must_use]
     pub const fn new(lines_max: u32, interval_ms: u64) -> Self {
         Self {
             interval_ms,
             lines_max,
-            begun: None,
-            told: 0,
-            untold: 0,
+            window_start: None,
+            admitted_lines: 0,
+            suppressed_lines: 0,
         }
     }
 
-    /// Whether a line may be written now, and how many were not since the last one.
+    /// Returns `None` if the line must be suppressed. Otherwise returns the number of lines
+    /// suppressed since the last admitted one.
     pub fn admit(&mut self, now: Instant) -> Option<u64> {
         if self
-            .begun
-            .is_none_or(|begun| now.ms_since(begun) >= self.interval_ms)
+            .window_start
+            .is_none_or(|window_start| now.ms_since(window_start) >= self.interval_ms)
         {
-            self.begun = Some(now);
-            self.told = 0;
+            self.window_start = Some(now);
+            self.admitted_lines = 0;
         }
-        if self.told < self.lines_max {
-            self.told += 1;
-            return Some(std::mem::take(&mut self.untold));
+        if self.admitted_lines < self.lines_max {
+            self.admitted_lines += 1;
+            return Some(std::mem::take(&mut self.suppressed_lines));
         }
-        self.untold += 1;
+        self.suppressed_lines += 1;
         None
     }
 }

@@ -1,8 +1,9 @@
-//! The admin listener's connections: one thread that polls, and waits for nobody.
+//! The admin listener's connections, served by one thread with `poll` and non-blocking sockets.
 //!
-//! Everything is bounded: connections, the bytes of a request, the time for each step. When there
-//! are too many connections, the one that has kept its request to itself for longest has to go, so
-//! that silent strangers cannot keep a probe out.
+//! Each connection reads one request, writes one response and closes. The number of connections,
+//! the request size and the time for each step are all bounded. At the connection limit, the oldest
+//! connection without a complete request is evicted, so that idle clients cannot lock out a health
+//! probe.
 
 use super::http::{self, HEAD_BYTES_MAX, Parsed, Request, Response};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -10,26 +11,27 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-/// Connections at a time.
+/// The maximum number of concurrent connections.
 const CONNECTIONS_MAX: usize = 64;
-/// Accepted in one round at most, so that those accepted are looked after.
+/// The maximum number of accepts per listener and iteration, so that open connections are not
+/// starved.
 const ACCEPTS_PER_ROUND: usize = 16;
-/// How long a request may take to come in.
-const REQUEST_PATIENCE: Duration = Duration::from_secs(5);
-/// How long a response may take to be read.
-const RESPONSE_PATIENCE: Duration = Duration::from_secs(10);
-/// How long the other side may take to hang up. If it is cut off with unread bytes, it may lose the
-/// response.
-const FAREWELL_PATIENCE: Duration = Duration::from_secs(1);
-/// Nobody sends more than this behind a request by mistake.
+/// The timeout for receiving a complete request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for sending a complete response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the client to close the connection. Closing with unread input could make
+/// the client lose the response.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of extra bytes to discard after a request before closing the connection.
 const DISCARDED_MAX: usize = 1024 * 1024;
-/// Pause in accepting when the process is out of descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The backoff after a failed accept, for example when the process is out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// All connections of the listener.
 pub(super) struct Connections {
     listeners: Vec<TcpListener>,
-    /// Oldest first.
+    /// The open connections, oldest first.
     open: Vec<Connection>,
     accept_after: Option<Instant>,
 }
@@ -46,7 +48,7 @@ enum State {
         bytes: Vec<u8>,
         written: usize,
     },
-    /// It has its response; so many bytes that came after the request are thrown away.
+    /// The response has been sent, and any further input is counted and discarded.
     Closing {
         discarded: usize,
     },
@@ -54,10 +56,10 @@ enum State {
 }
 
 impl Connections {
-    /// Serves `listeners`.
+    /// Creates an empty connection set that accepts from `listeners`.
     ///
     /// # Errors
-    /// If they cannot be made non-blocking.
+    /// Fails if a listener cannot be made non-blocking.
     pub(super) fn new(listeners: Vec<TcpListener>) -> io::Result<Self> {
         for listener in &listeners {
             listener.set_nonblocking(true)?;
@@ -69,18 +71,17 @@ impl Connections {
         })
     }
 
-    /// Open connections.
     #[cfg(test)]
     fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// One round: waits until something happens, at most until `until`, and does what is to be
-    /// done. `now` reads the clock.
+    /// Runs one iteration: waits for socket events until `until` at the latest, serves the ready
+    /// connections and accepts new ones. `now` reads the clock.
     ///
     /// # Errors
-    /// If the kernel cannot poll.
-    pub(super) fn turn(
+    /// Fails if `poll` fails.
+    pub(super) fn run_iteration(
         &mut self,
         until: Instant,
         now: impl Fn() -> Instant,
@@ -111,7 +112,8 @@ impl Connections {
         all.min().unwrap_or(until)
     }
 
-    /// Whether somebody wants to connect, and which connections have something to do.
+    /// Waits for socket events. Returns whether any listener is ready, and the readiness of each
+    /// connection.
     fn poll(&mut self, wait: Duration, now: Instant) -> io::Result<(bool, Vec<bool>)> {
         if self.accept_after.is_some_and(|at| at <= now) {
             self.accept_after = None;
@@ -155,7 +157,7 @@ impl Connections {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
                 Err(_) => {
-                    self.accept_after = Some(now() + ACCEPT_PAUSE);
+                    self.accept_after = Some(now() + ACCEPT_BACKOFF);
                     return;
                 }
             };
@@ -163,12 +165,12 @@ impl Connections {
                 continue;
             }
             if self.open.len() >= CONNECTIONS_MAX {
-                self.open.remove(self.most_silent());
+                self.open.remove(self.eviction_candidate());
             }
             let mut connection = Connection {
                 stream,
                 state: State::Reading(Vec::new()),
-                deadline: now() + REQUEST_PATIENCE,
+                deadline: now() + REQUEST_TIMEOUT,
             };
             // The request is often there already.
             connection.advance(now(), answer);
@@ -176,8 +178,9 @@ impl Connections {
         }
     }
 
-    /// The oldest connection without a whole request, else the oldest of all.
-    fn most_silent(&self) -> usize {
+    /// Returns the index of the connection to evict: the oldest one without a complete request, or
+    /// else the oldest overall.
+    fn eviction_candidate(&self) -> usize {
         let mut all = self.open.iter();
         let reads = |connection: &Connection| matches!(connection.state, State::Reading(_));
         all.position(reads).unwrap_or(0)
@@ -185,7 +188,7 @@ impl Connections {
 }
 
 impl Connection {
-    /// Goes as far as it can without waiting.
+    /// Reads and writes until the socket would block or the connection is finished.
     fn advance(&mut self, now: Instant, answer: &mut impl FnMut(&Request) -> Response) {
         loop {
             let step = match &mut self.state {
@@ -223,7 +226,7 @@ impl Connection {
             Parsed::Refused(response) => (response, false),
             Parsed::Get(request) => (answer(&request), request.is_head),
         };
-        self.deadline = now + RESPONSE_PATIENCE;
+        self.deadline = now + RESPONSE_TIMEOUT;
         self.state = State::Writing {
             bytes: response.into_bytes(is_head),
             written: 0,
@@ -238,7 +241,7 @@ impl Connection {
         *written += self.stream.write(&bytes[*written..])?;
         if *written == bytes.len() {
             self.stream.shutdown(Shutdown::Write)?;
-            self.deadline = now + FAREWELL_PATIENCE;
+            self.deadline = now + CLOSE_TIMEOUT;
             self.state = State::Closing { discarded: 0 };
         }
         Ok(())
@@ -258,7 +261,7 @@ impl Connection {
 }
 
 #[cfg(test)]
-#[allow(clippy::disallowed_methods)] // sockets have their own time
+#[allow(clippy::disallowed_methods)] // real sockets need the real clock
 mod tests {
     use super::*;
     use std::net::SocketAddr;
@@ -266,7 +269,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::thread::{self, JoinHandle};
 
-    /// A listener that responds to everything with a body of so many bytes.
+    /// A test server that answers every request with a body of fixed size.
     struct Served {
         address: SocketAddr,
         stop: Arc<AtomicBool>,
@@ -285,7 +288,9 @@ mod tests {
             while !stopped.load(Ordering::Acquire) {
                 let until = Instant::now() + Duration::from_millis(50);
                 let answer = |_: &Request| Response::text(200, "x".repeat(body_bytes));
-                connections.turn(until, Instant::now, answer).unwrap();
+                connections
+                    .run_iteration(until, Instant::now, answer)
+                    .unwrap();
                 most.fetch_max(connections.len(), Ordering::AcqRel);
             }
         };
@@ -336,7 +341,7 @@ mod tests {
         let served = serve(10);
         let silent: Vec<TcpStream> = (0..200).map(|_| served.connect()).collect();
         for mut stream in &silent {
-            // Whoever was sent away already does not mind.
+            // The write may fail if the connection was already evicted.
             let _ = stream.write_all(b"GET /");
         }
         let begun = Instant::now();
@@ -359,7 +364,7 @@ mod tests {
         assert_eq!(stream.read_to_end(&mut rest).unwrap_or(0), 0);
         let took = begun.elapsed();
         assert!(
-            took >= REQUEST_PATIENCE && took < 3 * REQUEST_PATIENCE,
+            took >= REQUEST_TIMEOUT && took < 3 * REQUEST_TIMEOUT,
             "{took:?}"
         );
     }

@@ -1,7 +1,8 @@
-//! Whether a node lives, and whether it is of use: what /livez and /readyz say.
+//! The health checks behind `/livez` and `/readyz`.
 //!
-//! Live: the process need not be restarted. Ready: it takes part in a quorum that works. A node
-//! that waits for its peers is live and not ready; restarting it would help nobody.
+//! A node is *live* if its process does not need a restart, and *ready* if it participates in a
+//! working quorum. A node that is waiting for its peers is live but not ready, because restarting
+//! it would not help.
 
 use super::inquiry::{NodeStatus, Silence};
 use quorate_raft::{Instant, Role};
@@ -11,15 +12,15 @@ use quorate_replica::replica::{
 use quorate_security::Guard;
 use serde::Serialize;
 
-/// A raft loop that has not turned for longer than this is stuck.
+/// The time without a response after which the raft loop is considered stuck.
 const STUCK_AFTER_MS: u64 = 5_000;
 
-/// One question and its response.
+/// The result of one health check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Check {
     pub name: &'static str,
     pub ok: bool,
-    /// The response in words, good or bad.
+    /// A human-readable explanation of the result.
     pub says: String,
 }
 
@@ -29,14 +30,14 @@ impl Check {
         Self { name, ok, says }
     }
 
-    /// The line of `?verbose`, in the form of Kubernetes' own.
+    /// Formats the check as a line of `?verbose` output, in the style of Kubernetes.
     pub(super) fn line(&self) -> String {
         let sign = if self.ok { '+' } else { '-' };
         format!("[{sign}]{}: {}\n", self.name, self.says)
     }
 }
 
-/// Whether the raft loop turns.
+/// Checks that the raft loop is not stuck. A node that is still starting counts as live.
 pub(super) fn liveness(now: Instant, silence: Option<Silence>) -> Check {
     match silence {
         None => Check::new("raft-loop", true, "making progress"),
@@ -51,7 +52,7 @@ pub(super) fn liveness(now: Instant, silence: Option<Silence>) -> Check {
     }
 }
 
-/// Everything that must hold for a node to be ready.
+/// Runs the readiness checks that are based on the raft loop's status.
 pub(super) fn readiness(now: Instant, status: Result<&NodeStatus, Silence>) -> Vec<Check> {
     let status = match status {
         Ok(status) => status,
@@ -82,7 +83,8 @@ pub(super) fn readiness(now: Instant, status: Result<&NodeStatus, Silence>) -> V
     checks
 }
 
-/// Says nothing as long as nothing is damaged. A node that repairs itself is of use.
+/// Returns a check for log corruption, or `None` if the log is intact. The check passes while a
+/// repair is in progress.
 fn damage(status: &NodeStatus) -> Option<Check> {
     match status.keeping.repair {
         RepairState::Sound => None,
@@ -97,15 +99,21 @@ fn damage(status: &NodeStatus) -> Option<Check> {
     }
 }
 
-/// Says nothing unless the last snapshot has failed. The log only grows then.
+/// Returns a failing check if the last snapshot attempt failed, because the log then keeps growing.
 pub(super) fn snapshots(failures: &SnapshotFailures) -> Option<Check> {
     let reason = failures.reason.as_ref()?;
     let says = format!("FAILING: the node cannot make a snapshot, so its log only grows: {reason}");
     Some(Check::new("snapshots", false, says))
 }
 
-/// Says nothing unless a file is missing or wrong, or a certificate has ended. A node that keeps
-/// an earlier file is of use.
+/// Returns the failed check of a node that has joined a quorum, but has not stored that fact yet.
+pub(super) fn unstored_history_id() -> Check {
+    let says = "the node is still storing which quorum it belongs to";
+    Check::new("bootstrap", false, says)
+}
+
+/// Returns a check if security is impaired, for example by a missing or invalid file or an expired
+/// certificate. The check passes if the node can keep using a previously loaded file.
 pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
     let guard = guard?;
     let closed = || guard.closed_reason().map(str::to_owned);
@@ -115,7 +123,7 @@ pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
     }
 }
 
-/// Says nothing as long as there is nothing wrong.
+/// Returns a failing check if the disk is full or stalled.
 fn disk(status: &NodeStatus) -> Option<Check> {
     if status.is_disk_full {
         let says = "FULL: client appends are rejected until disk space is free";
@@ -126,7 +134,8 @@ fn disk(status: &NodeStatus) -> Option<Check> {
     (stalled_ms > DISK_STALLED_MS).then(|| Check::new("disk", false, says()))
 }
 
-/// Always good: the quorum works, and what is there can be read.
+/// Reports the usage of `log.max.bytes`, if it is set. The check always passes, because a full log
+/// can still be read and replicated.
 fn log_size(size: LogSize) -> Option<Check> {
     let max = size.max?;
     let (bytes, percent) = (size.bytes, size.percent());
@@ -142,7 +151,7 @@ fn log_size(size: LogSize) -> Option<Check> {
 fn leader_known(status: &NodeStatus) -> Check {
     let epoch = status.epoch;
     match (status.role, status.leader.leader_id) {
-        // It names itself for as long as nobody else leads.
+        // A resigned leader still names itself until it learns of a successor.
         (Role::Resigned, _) => {
             let says = format!(
                 "none: this node has resigned, and no node is known to lead an epoch after {epoch}"
@@ -152,7 +161,7 @@ fn leader_known(status: &NodeStatus) -> Check {
         (Role::Leader | Role::Follower, Some(id)) => {
             Check::new("leader", true, format!("node {id} leads epoch {epoch}"))
         }
-        // It may still name the last one.
+        // The status may still name the previous leader.
         (Role::Prospective | Role::Candidate, _) => {
             let says = format!("none: this node has started an election after epoch {epoch}");
             Check::new("leader", false, says)
@@ -277,7 +286,7 @@ pub(super) mod tests {
         }
     }
 
-    /// Names of the checks that failed.
+    /// Returns the names of the failing readiness checks.
     fn failed(status: &NodeStatus) -> Vec<&'static str> {
         let checks = readiness(status.at, Ok(status));
         let failed = checks.iter().filter(|check| !check.ok);

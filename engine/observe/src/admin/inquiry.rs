@@ -1,8 +1,10 @@
-//! How the admin listener asks the raft loop for its state, and what it gets.
+//! The channel through which the admin listener requests the node's status from the raft loop.
 //!
-//! The loop looks at one number once a turn; only when somebody asked does it describe itself. It
-//! never waits for who asked: a response that nobody takes is dropped. That the loop responds at
-//! all is how the outside knows that it turns.
+//! The [`Inquirer`] increments a shared request number and wakes the loop. The loop's
+//! [`Respondent`] checks that number once per iteration, and a status is built only if it has
+//! changed. The loop never blocks: if the previous response has not been collected, the new one is
+//! dropped. A response also proves that the loop is making progress, which is the basis of
+//! `/livez`.
 
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
@@ -16,78 +18,78 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// A node as its raft loop sees it, at one moment.
+/// A point-in-time view of a node's state, captured by its raft loop.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {
-    /// When, by the node's clock.
+    /// The time of the capture, on the node's monotonic clock.
     pub at: Instant,
-    /// When, in ms since 1970.
+    /// The time of the capture, in ms since the Unix epoch.
     pub wall_ms: i64,
-    /// Its state.
+    /// The node's Raft role.
     pub role: Role,
-    /// Whether it is a voter.
+    /// Whether the node is a voter.
     pub is_voter: bool,
-    /// Its epoch.
+    /// The node's current epoch.
     pub epoch: Epoch,
-    /// Whom it voted for in this epoch.
+    /// The candidate that the node voted for in its current epoch, if any.
     pub voted: Option<NodeId>,
     /// The leader, if known.
     pub leader: LeaderInfo,
-    /// Exclusive; `None` if unknown.
+    /// The high watermark (exclusive), or `None` if it is unknown.
     pub high_watermark: Option<Offset>,
     /// First offset of the log.
     pub log_start: Offset,
     /// End of the log (exclusive).
     pub log_end: Offset,
-    /// Its size and how large it may be.
+    /// The log's size and its configured limit.
     pub log_size: LogSize,
-    /// How much of it is kept, and what there is of snapshots.
+    /// The state of the log's cleanup policy, snapshots and repairs.
     pub keeping: LogKeeping,
-    /// There is no room for it to go on.
+    /// Whether the disk lacks the free space that the log needs.
     pub is_disk_full: bool,
     /// Epoch of the last record.
     pub last_epoch: Epoch,
-    /// What is flushed of it (exclusive).
+    /// The offset up to which the log is flushed (exclusive).
     pub flushed: Offset,
-    /// A follower's leader's high watermark, as it last said.
+    /// The high watermark that the leader last reported to this follower.
     pub leader_high_watermark: Option<Offset>,
-    /// How far behind an observer is, and when its leader said so.
+    /// An observer's replication lag, with the time at which the leader reported it.
     pub lag: Option<(Instant, Lag)>,
-    /// A follower has had a response of its leader within the time it waits for one.
+    /// Whether this follower has received a response from its leader within the fetch timeout.
     pub hears_leader: bool,
-    /// A follower's Fetches do not wait for each other's responses.
+    /// Whether this follower pipelines its Fetch requests.
     pub is_pipelining: bool,
-    /// When a follower last had all that its leader had committed.
+    /// The last time at which this follower had all records that its leader had committed.
     pub caught_up_at: Option<Instant>,
-    /// A leader has a majority of the voters behind it, so that nobody else can lead.
+    /// Whether this node leads and is in recent contact with a majority of the voters.
     pub has_majority: bool,
-    /// Since when the disk has made no progress with what it was given.
+    /// The time since which pending log writes have made no progress, if there are any.
     pub disk_stalled_since: Option<Instant>,
-    /// The node is shutting down.
+    /// Whether the node is shutting down.
     pub is_stopping: bool,
-    /// All voters.
+    /// The current voter set.
     pub voters: VoterSet,
-    /// The voters at the end of a reassignment; empty if there is none.
+    /// The target voters of an ongoing reassignment, or empty if there is none.
     pub targets: Vec<NodeId>,
-    /// The replicas, if this node leads.
+    /// The progress of all replicas, if this node leads.
     pub quorum: Option<QuorumDescription>,
-    /// The last change of state.
+    /// The node's most recent Raft state transition.
     pub changed: Change,
 }
 
-/// A change of state.
+/// The time and cause of a Raft state transition.
 #[derive(Clone, Copy, Debug)]
 pub struct Change {
-    /// When, in ms since 1970.
+    /// The time of the transition, in ms since the Unix epoch.
     pub wall_ms: i64,
-    /// Why.
+    /// A human-readable reason for the transition.
     pub reason: &'static str,
 }
 
-/// The number of the question, and what the raft loop says.
+/// A response from the raft loop, tagged with the number of the request.
 type Answer = (u64, NodeStatus, Details);
 
-/// What the raft loop says beside its status.
+/// Crate-private data that the raft loop sends along with a [`NodeStatus`].
 #[derive(Default)]
 pub(crate) struct Details {
     pub(crate) failures: SnapshotFailures,
@@ -95,13 +97,14 @@ pub(crate) struct Details {
     pub(crate) keys: Option<KeyReport>,
     pub(crate) machine: Option<MachineReport>,
     pub(crate) uncounted_voters: usize,
+    pub(crate) is_storing_history_id: bool,
     pub(crate) leader_view: Option<LeaderView>,
 }
 
-/// When the leader has described the quorum, and what it has said.
+/// The leader's DescribeQuorum response and the time at which it arrived.
 pub(crate) type LeaderView = (Instant, Arc<DescribeQuorumPartitionResponse>);
 
-/// The raft loop's end.
+/// The raft loop's end of the status channel.
 pub struct Respondent {
     asked: Arc<AtomicU64>,
     seen: u64,
@@ -111,23 +114,24 @@ pub struct Respondent {
 }
 
 impl Respondent {
-    /// Whether somebody asked since the last response. One relaxed load.
+    /// Returns whether a status request is pending. Costs one relaxed atomic load.
     #[must_use]
     pub fn is_asked(&self) -> bool {
         self.asked.load(Ordering::Relaxed) != self.seen
     }
 
-    /// The node has taken the cluster id of its quorum.
-    pub(crate) fn tell_cluster_id(&self, id: &str) {
+    /// Publishes the cluster id that the node has adopted from its quorum.
+    pub(crate) fn set_cluster_id(&self, id: &str) {
         self.cluster_id.get_or_init(|| id.to_owned());
     }
 
-    /// Whether somebody has looked at the page since the last call.
+    /// Returns whether the status page has requested the leader's view of the quorum since the last
+    /// call.
     pub(crate) fn wants_leader_view(&self) -> bool {
         self.wants_leader_view.swap(false, Ordering::Relaxed)
     }
 
-    /// Responds. Never blocks.
+    /// Sends a status to the admin listener without blocking.
     pub fn answer(&mut self, status: NodeStatus) {
         self.respond_with(status, Details::default());
     }
@@ -135,28 +139,28 @@ impl Respondent {
     pub(crate) fn respond_with(&mut self, status: NodeStatus, details: Details) {
         self.seen = self.asked.load(Ordering::Acquire);
         match self.answers.try_send((self.seen, status, details)) {
-            // Nobody took the last one, or nobody is there any more.
+            // Drop the response if the previous one is uncollected or the listener is gone.
             Ok(()) | Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {}
         }
     }
 }
 
-/// The admin listener's end.
+/// The admin listener's end of the status channel.
 pub struct Inquirer {
     asked: Arc<AtomicU64>,
     number: u64,
     wants_leader_view: Arc<AtomicBool>,
-    /// The cluster id that the node took from its quorum after its start.
+    /// The cluster id that the node adopted from its quorum after startup.
     pub(super) cluster_id: Arc<OnceLock<String>>,
     waker: Arc<OnceLock<Waker>>,
     answers: Receiver<Answer>,
-    /// When the oldest question was asked that gets no response yet.
+    /// The time at which the unanswered status request was made, if there is one.
     waiting_since: Option<Instant>,
     last: Option<NodeStatus>,
     details: Details,
 }
 
-/// Both ends. `waker` is set when the raft loop is there.
+/// Creates both ends of the status channel. `waker` must be set once the raft loop has started.
 #[must_use]
 pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
     let asked = Arc::new(AtomicU64::new(0));
@@ -184,12 +188,13 @@ pub fn inquiry(waker: Arc<OnceLock<Waker>>) -> (Inquirer, Respondent) {
 }
 
 impl Inquirer {
-    /// The state of the node as of now, or why there is none.
+    /// Requests the node's current status from the raft loop.
     ///
-    /// Waits for up to `patience`, but not again while an earlier question is open.
+    /// Blocks for up to `patience`, but returns immediately if an earlier request is still
+    /// unanswered.
     ///
     /// # Errors
-    /// The loop has not responded.
+    /// Fails if the raft loop has not started or has not responded.
     pub fn ask(&mut self, now: Instant, patience: Duration) -> Result<&NodeStatus, Silence> {
         let Some(waker) = self.waker.get().cloned() else {
             return Err(Silence::NotStarted);
@@ -216,18 +221,18 @@ impl Inquirer {
         }
     }
 
-    /// The last response, however old.
+    /// Returns the most recently received status, regardless of its age.
     #[must_use]
     pub fn last(&self) -> Option<&NodeStatus> {
         self.last.as_ref()
     }
 
-    /// The failed snapshots, as of the last response.
+    /// Returns the snapshot failures from the most recent response.
     pub(super) fn snapshot_failures(&self) -> &SnapshotFailures {
         &self.details.failures
     }
 
-    /// Has the loop ask the leader how the quorum is, when it is asked next.
+    /// Asks the raft loop to fetch the leader's view of the quorum at the next status request.
     pub(super) fn want_leader_view(&self) {
         self.wants_leader_view.store(true, Ordering::Relaxed);
     }
@@ -252,6 +257,10 @@ impl Inquirer {
         self.details.uncounted_voters
     }
 
+    pub(super) fn is_storing_history_id(&self) -> bool {
+        self.details.is_storing_history_id
+    }
+
     fn take_responses(&mut self) {
         while let Ok(response) = self.answers.try_recv() {
             self.take(response);
@@ -267,12 +276,12 @@ impl Inquirer {
     }
 }
 
-/// The raft loop gives no response.
+/// The reason why the raft loop has not answered a status request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Silence {
-    /// It is not there yet: the log is being opened.
+    /// The raft loop has not started, because the log is still being opened.
     NotStarted,
-    /// It was asked then, and has not responded.
+    /// A status request has been unanswered since the given time.
     Since(Instant),
 }
 
@@ -301,7 +310,7 @@ mod tests {
         let since = Some(Silence::Since(ms(10)));
         assert_eq!(inquirer.ask(ms(10), SHORT).err(), since);
         assert!(respondent.is_asked());
-        // Without waiting, or this test would never end.
+        // This call must not block, or the test would hang.
         let long = Duration::from_secs(100_000);
         assert_eq!(inquirer.ask(ms(7_000), long).err(), since);
         respondent.answer(status(Role::Leader, Some(1)));

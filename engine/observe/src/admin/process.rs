@@ -1,32 +1,32 @@
-//! What the kernel knows of this process, and what its log takes on disk.
+//! The resource usage of the process and the disk usage of its log.
 //!
-//! Read when somebody asks. Whatever cannot be read is left out.
+//! Both are read on demand, and omitted from the metrics if reading fails.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 use std::{fs, io, thread};
 
-/// How long a scrape waits for the log's files to be counted anew.
-const COUNT_PATIENCE: Duration = Duration::from_millis(100);
+/// How long a scrape waits for a fresh count of the log's files.
+const COUNT_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// This process, as `/proc` has it.
+/// The resource usage of this process, read from `/proc`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Process {
     /// Processor time used, in seconds.
     pub cpu_s: f64,
     /// Memory in use (resident set), in bytes.
     pub resident_bytes: u64,
-    /// Open descriptors.
+    /// The number of open file descriptors.
     pub open_fds: u64,
 }
 
-/// The log's files.
+/// The number and total size of the log's segment files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LogFiles {
-    /// Segments, the active one included.
+    /// The number of segments, including the active one.
     pub segments: u64,
-    /// Their bytes on disk; the active one counts as a whole, since it is made ahead.
+    /// The total size of the segment files, including the preallocated part of the active segment.
     pub bytes: u64,
 }
 
@@ -39,9 +39,10 @@ impl Process {
         Self::of(&stat, ticks, page_bytes as u64, open_fds as u64)
     }
 
-    /// From the text of `/proc/self/stat` (proc_pid_stat(5)): fields 14 and 15 are user and system
-    /// time in ticks, 24 the resident set in pages. Field 2 may hold anything, in parentheses.
-    #[allow(clippy::cast_precision_loss)] // for people
+    /// Parses the contents of `/proc/self/stat` (proc_pid_stat(5)). Fields 14 and 15 are the user
+    /// and system time in ticks, and field 24 is the resident set in pages. Field 2 is arbitrary
+    /// text in parentheses.
+    #[allow(clippy::cast_precision_loss)] // only used for display
     fn of(stat: &str, ticks: u64, page_bytes: u64, open_fds: u64) -> Option<Self> {
         let (_, rest) = stat.rsplit_once(") ")?;
         let fields: Vec<&str> = rest.split_whitespace().collect();
@@ -66,7 +67,7 @@ impl LogFiles {
                 .is_some_and(|extension| extension == "log")
             {
                 files.segments += 1;
-                // It may have been removed since.
+                // The file may have been removed since it was listed.
                 files.bytes += entry.metadata().map_or(0, |metadata| metadata.len());
             }
         }
@@ -74,13 +75,14 @@ impl LogFiles {
     }
 }
 
-/// Counts the log's files on a thread of its own: on a disk that stands still that never ends, and
-/// whoever asks whether this node lives must hear it all the same.
+/// Counts the log's files on a separate thread, so that a stalled disk cannot block the health
+/// checks.
 pub(super) struct FileCounter {
     ask: SyncSender<()>,
     counts: Receiver<Option<LogFiles>>,
     last: Option<LogFiles>,
-    /// Dropped after the channels, which end it.
+    /// The counting thread, joined on drop. Declared after the channels, because dropping them
+    /// stops it.
     _thread: Joined,
 }
 
@@ -93,10 +95,10 @@ impl Drop for Joined {
 }
 
 impl FileCounter {
-    /// Starts the thread. It ends with this value.
+    /// Starts the counting thread, which exits when the returned value is dropped.
     ///
     /// # Errors
-    /// If the thread cannot be started.
+    /// Fails if the thread cannot be spawned.
     pub(super) fn start(dir: PathBuf) -> io::Result<Self> {
         let (ask, asked) = sync_channel(1);
         let (counted, counts) = sync_channel(1);
@@ -113,15 +115,12 @@ impl FileCounter {
         })
     }
 
-    /// Has them counted anew; what is known now, if anything is.
+    /// Requests a fresh count and waits briefly for it. Returns the previous count on timeout.
     pub(super) fn count(&mut self) -> Option<LogFiles> {
-        // A count that came too late for the last one who asked.
+        // Collect a result that arrived after the previous call timed out.
         self.last = self.counts.try_recv().unwrap_or(self.last);
         if self.ask.try_send(()).is_ok() {
-            self.last = self
-                .counts
-                .recv_timeout(COUNT_PATIENCE)
-                .unwrap_or(self.last);
+            self.last = self.counts.recv_timeout(COUNT_TIMEOUT).unwrap_or(self.last);
         }
         self.last
     }

@@ -1,8 +1,8 @@
-//! Everything that /metrics shows, and what it is called.
+//! Defines the metrics that `/metrics` exposes.
 //!
-//! KRaft's own metrics (`org.apache.kafka.raft.internals.KafkaRaftMetrics`, JMX group raft-metrics)
-//! have the names that the usual configuration of Prometheus' JMX exporter gives them, so that
-//! dashboards made for Kafka work. All others begin with `quorate_` and use Prometheus' base units.
+//! KRaft's metrics (`org.apache.kafka.raft.internals.KafkaRaftMetrics`, JMX group `raft-metrics`)
+//! use the names from the usual configuration of the Prometheus JMX exporter, so that Kafka
+//! dashboards work. Quorate's own metrics start with `quorate_` and use Prometheus base units.
 
 use super::exposition::{Exposition, Kind, SECONDS};
 use super::groups::write_groups;
@@ -22,7 +22,7 @@ use quorate_raft::{Instant, ReplicaDescription, Role};
 use quorate_replica::replica::{GroupReport, KeyReport, SnapshotFailures};
 use std::sync::atomic::Ordering;
 
-/// What a scrape is made of.
+/// The inputs for rendering one `/metrics` response.
 pub(super) struct Scrape<'a> {
     pub now: Instant,
     pub wall_ms: i64,
@@ -33,20 +33,22 @@ pub(super) struct Scrape<'a> {
     pub traffic: &'a Traffic,
     pub syncs: &'a Histogram,
     pub log_queue: LogQueue,
-    /// The node's state, or that its loop does not respond.
+    /// The node's current status, or the reason why the raft loop did not provide it.
     pub status: Result<&'a NodeStatus, Silence>,
-    /// The last state that is known.
+    /// The most recently received status, which may be stale.
     pub last: Option<&'a NodeStatus>,
+    /// The checks that `/readyz` reports at this moment.
+    pub readiness: Vec<health::Check>,
     pub groups: &'a GroupReport,
     pub keys: Option<KeyReport>,
     pub machine: Option<quorate_replica::replica::MachineReport>,
     pub uncounted_voters: usize,
     pub snapshot_failures: &'a SnapshotFailures,
-    /// What the log takes on disk, if that is known.
+    /// The log's disk usage, if known.
     pub files: Option<LogFiles>,
 }
 
-/// Kafka's name of a metric in raft-metrics.
+/// Expands to the exported name of a metric in Kafka's `raft-metrics` group.
 macro_rules! kafka {
     ($name:literal) => {
         concat!("kafka_server_raftmetrics_", $name)
@@ -54,7 +56,7 @@ macro_rules! kafka {
 }
 
 impl Scrape<'_> {
-    /// The page.
+    /// Renders all metrics in the Prometheus text format.
     pub(super) fn text(&self) -> String {
         let mut page = Exposition::default();
         self.write_process(&mut page);
@@ -148,20 +150,17 @@ impl Scrape<'_> {
 
     fn write_health(&self, page: &mut Exposition) {
         let live = health::liveness(self.now, self.status.err());
-        let mut checks = health::readiness(self.now, self.status);
-        checks.extend(health::snapshots(self.snapshot_failures));
-        checks.extend(health::security(self.shared.guard.as_deref()));
         let help = "1 if /livez answers 200.";
         page.one("quorate_live", Kind::Gauge, help, u8::from(live.ok));
         let help = "1 if /readyz answers 200.";
-        let ready = checks.iter().all(|check| check.ok);
+        let ready = self.readiness.iter().all(|check| check.ok);
         page.one("quorate_ready", Kind::Gauge, help, u8::from(ready));
         page.family(
             "quorate_ready_check",
             Kind::Gauge,
             "1 for each check of /readyz that passes.",
         );
-        for check in &checks {
+        for check in &self.readiness {
             page.sample(
                 "quorate_ready_check",
                 &[("check", check.name)],
@@ -178,7 +177,7 @@ impl Scrape<'_> {
         let mut told = Vec::new();
         for problem in self.shared.problems.current(self.now) {
             let labels = (problem.kind, problem.id);
-            // The same node at another address.
+            // A node can be listed at several addresses, but label sets must be unique.
             if !told.contains(&labels) {
                 let id = problem.id.to_string();
                 page.sample(name, &[("kind", problem.kind.name()), ("node", &*id)], 1);
@@ -230,8 +229,7 @@ impl Scrape<'_> {
         ] {
             page.sample("quorate_queue_depth", &[("queue", queue)], depth);
         }
-        let free = background.disk_free.load(Ordering::Relaxed);
-        if free > 0 {
+        if let Some(free) = background.free_bytes() {
             let help = "Free bytes on the disk of the log.";
             page.one("quorate_disk_free_bytes", Kind::Gauge, help, free);
         }
@@ -330,8 +328,8 @@ fn count_of(total: u64) -> i64 {
     i64::try_from(total).unwrap_or(i64::MAX)
 }
 
-/// The state as Kafka names it. An observer is a follower that is no voter; who voted is not told
-/// apart from who did not, since current-vote says it.
+/// Returns Kafka's name for the node's state. A non-voting follower is an observer. There is no
+/// separate state for having voted, because `current-vote` reports that.
 fn state_name(status: &NodeStatus) -> &'static str {
     match status.role {
         Role::Follower if !status.is_voter => "observer",
@@ -425,7 +423,7 @@ fn write_state(page: &mut Exposition, status: &NodeStatus) {
     }
 }
 
-/// A leader has voted for itself.
+/// Returns the id of the candidate that the node voted for, or -1. A leader has voted for itself.
 fn vote_of(status: &NodeStatus) -> i32 {
     let own = status
         .leader
@@ -446,7 +444,7 @@ fn write_replicas(page: &mut Exposition, status: &NodeStatus) {
     let voters = quorum.voters.iter().map(|replica| (replica, "voter"));
     let observers = quorum.observers.iter().map(|replica| (replica, "observer"));
     let all: Vec<_> = voters.chain(observers).collect();
-    // A voter that this leader never heard is missing for as long as it leads.
+    // A voter that has never fetched counts as missing since this leader was elected.
     let led_ms = u64::try_from(status.wall_ms - status.changed.wall_ms).unwrap_or(0);
     let is_voter = |replica: &ReplicaDescription| status.voters.get(replica.replica.id).is_some();
     let seconds = |replica: &ReplicaDescription, at: Option<Instant>| {

@@ -1,8 +1,15 @@
-//! Where the time of a commit goes, stage by stage.
+//! Breaks the commit latency on the leader down into stages.
 //!
-//! The raft loop gives one mark for all appends of a turn, since they share its clock reading; the
-//! log writer tells when it wrote and flushed. So the cost is per turn and per group, never per
-//! record. The loop owns the trace; the histograms it fills are read by whoever likes.
+//! ```text
+//! received --> appended --> started --> written --> flushed --> committed --> answered
+//!         queue        group       write       flush    acknowledge      answer
+//! ```
+//!
+//! All appends of one raft loop iteration share a clock reading, so they are tracked as one entry.
+//! The log writer supplies the times of each write group. The cost is therefore per iteration and
+//! per group, never per record. The commit can precede the local flush if the followers are faster.
+//!
+//! The raft loop owns the [`CommitTrace`], and any thread can read the histograms that it fills.
 
 use super::cell::Counter;
 use super::histogram::Histogram;
@@ -13,83 +20,87 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Marks that wait for flush and commit. Beyond it, appends share the last one.
+/// The maximum number of tracked entries awaiting flush or commit. Further appends are merged into
+/// the last entry.
 const MARKS_MAX: usize = 4096;
 
-/// How often slow commits are told of at most.
+/// The minimum interval between log lines about slow commits.
 const SLOW_LOG_INTERVAL_MS: u64 = 1_000;
 
-/// Histograms of the stages, in ns, of batches that this node appended as leader.
+/// Latency histograms of the commit stages in ns, for batches that this node appended as leader.
 #[derive(Debug, Default)]
 pub struct CommitStages {
-    /// From the receipt of the request's last bytes to its append. Long when the node holds
-    /// requests back.
+    /// The time from receiving a complete request to appending it. Grows when the node applies
+    /// backpressure.
     pub queue: Histogram,
-    /// From the append until this node's log writer starts its group.
+    /// The time from the append until the log writer starts the batch's write group.
     pub group: Histogram,
-    /// Until the group is written.
+    /// The time taken to write the batch's write group.
     pub write: Histogram,
-    /// Until it is flushed.
+    /// The time taken to flush the batch's write group.
     pub flush: Histogram,
-    /// From this node's flush until a majority has acknowledged; 0 if it had before.
+    /// The time from the local flush until a majority has acknowledged, or 0 if the majority was
+    /// faster.
     pub acknowledge: Histogram,
-    /// From the commit until the response is handed to the connection.
+    /// The time from the commit until the response is handed to the connection.
     pub answer: Histogram,
-    /// From the receipt to the response.
+    /// The time from receiving the request to responding.
     pub total: Histogram,
-    /// From the append to the commit: Kafka's commit-latency.
+    /// The time from append to commit, which Kafka calls `commit-latency`.
     pub commit: Histogram,
-    /// The same over the last half minute, in ns.
+    /// The time from append to commit over the last 30 to 60 s, in ns.
     pub commit_window: Window,
     /// Commits that took longer than `commit.slow.ms`.
     pub slow: Counter,
 }
 
-/// The appends of one turn.
+/// The timestamps of the batches appended in one loop iteration.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
-    /// Where they end (exclusive).
+    /// The end offset of the batches (exclusive).
     end: Offset,
     batches: u64,
-    /// When the oldest of them came in.
+    /// The arrival time of the oldest request among the batches.
     received: Instant,
     appended: Instant,
     times: Option<GroupTimes>,
     committed: Option<Instant>,
 }
 
-/// Follows appends through the stages.
+/// Tracks a leader's appends through flush, commit and response, and records their stage latencies.
 #[derive(Debug)]
 pub struct CommitTrace {
     stages: Arc<CommitStages>,
-    /// In order of offset. `flushed` and `committed` of them, from the front, have been there.
+    /// The tracked appends in offset order. `flushed` and `committed` count how many leading
+    /// entries have reached those stages.
     marks: VecDeque<Mark>,
     flushed: usize,
     committed: usize,
-    /// Committed in this turn, without a response yet.
+    /// The appends committed in this iteration whose responses have not been sent yet.
     responding: Vec<Mark>,
     slow_ns: Option<u64>,
-    slow_told_at: Option<Instant>,
-    slow_untold: u64,
+    slow_logged_at: Option<Instant>,
+    slow_suppressed: u64,
 }
 
-/// A commit worth a line in the log.
+/// A commit that was slow enough to be logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlowCommit {
-    /// Where it ends (exclusive).
+    /// The end offset of the committed batches (exclusive).
     pub end: Offset,
-    /// From receipt to respond, in ms.
+    /// The time from receiving the request to responding.
     pub total_ms: u64,
     /// The stage that took longest.
     pub stage: &'static str,
-    /// How long that was, in ms.
+    /// The duration of the longest stage.
     pub stage_ms: u64,
-    /// Slow commits since the last one that was told.
+    /// The number of other slow commits that were not logged since the last report.
     pub untold: u64,
 }
 
 impl CommitTrace {
-    /// Nothing under way. Commits that take longer than `slow` are told.
+    /// Creates an empty trace that records into `stages`, and reports commits that take longer than
+    /// `slow`.
     #[must_use]
     pub fn new(stages: Arc<CommitStages>, slow: Option<Duration>) -> Self {
         Self {
@@ -99,13 +110,13 @@ impl CommitTrace {
             committed: 0,
             responding: Vec::new(),
             slow_ns: slow.map(|slow| u64::try_from(slow.as_nanos()).unwrap_or(u64::MAX)),
-            slow_told_at: None,
-            slow_untold: 0,
+            slow_logged_at: None,
+            slow_suppressed: 0,
         }
     }
 
-    /// `batches` were appended in this turn, up to `end`; the oldest of them was received at
-    /// `received`.
+    /// Records that this iteration appended `batches` batches up to offset `end`. `received` is the
+    /// arrival time of the oldest one.
     pub fn on_appended(&mut self, now: Instant, end: Offset, batches: u64, received: Instant) {
         if self.marks.len() >= MARKS_MAX
             && self.committed < self.marks.len()
@@ -126,7 +137,7 @@ impl CommitTrace {
         });
     }
 
-    /// This node's log is flushed up to `end`, by a group with these times.
+    /// Records that a write group with the given timestamps has flushed the log up to `end`.
     pub fn on_flushed(&mut self, end: Offset, times: GroupTimes) {
         while let Some(mark) = self.marks.get_mut(self.flushed)
             && mark.end <= end
@@ -147,7 +158,7 @@ impl CommitTrace {
         self.drop_finished();
     }
 
-    /// The high watermark is `high_watermark` now.
+    /// Records the commit of all tracked appends below `high_watermark`.
     pub fn on_committed(&mut self, now: Instant, high_watermark: Offset) {
         while let Some(mark) = self.marks.get_mut(self.committed)
             && mark.end <= high_watermark
@@ -162,7 +173,8 @@ impl CommitTrace {
         self.drop_finished();
     }
 
-    /// Lets go of the marks that were flushed and committed.
+    /// Records the acknowledgement latency of entries that are both flushed and committed, and
+    /// removes them.
     fn drop_finished(&mut self) {
         while self.flushed > 0 && self.committed > 0 {
             let Some(mark) = self.marks.pop_front() else {
@@ -177,7 +189,8 @@ impl CommitTrace {
         }
     }
 
-    /// The responses of this turn are with their connections. A commit to tell of, if one was slow.
+    /// Records that this iteration's responses were handed to their connections. Returns a slow
+    /// commit to log, at most once per second.
     pub fn on_answered(&mut self, now: Instant) -> Option<SlowCommit> {
         let mut slowest: Option<Mark> = None;
         for mark in &self.responding {
@@ -188,26 +201,26 @@ impl CommitTrace {
             stages.total.record_many(total, mark.batches);
             if self.slow_ns.is_some_and(|slow| total > slow) {
                 stages.slow.add(mark.batches);
-                self.slow_untold += mark.batches;
+                self.slow_suppressed += mark.batches;
                 slowest = slowest.or(Some(*mark));
             }
         }
         self.responding.clear();
-        self.tell(now, slowest?)
+        self.report_slow(now, slowest?)
     }
 
-    fn tell(&mut self, now: Instant, mark: Mark) -> Option<SlowCommit> {
-        let told = self.slow_told_at;
-        if told.is_some_and(|at| now.ms_since(at) < SLOW_LOG_INTERVAL_MS) {
+    fn report_slow(&mut self, now: Instant, mark: Mark) -> Option<SlowCommit> {
+        let logged_at = self.slow_logged_at;
+        if logged_at.is_some_and(|at| now.ms_since(at) < SLOW_LOG_INTERVAL_MS) {
             return None;
         }
-        self.slow_told_at = Some(now);
-        let untold = std::mem::take(&mut self.slow_untold) - 1;
+        self.slow_logged_at = Some(now);
+        let untold = std::mem::take(&mut self.slow_suppressed) - 1;
         Some(mark.describe(now, untold))
     }
 
-    /// This node does not lead any more, or its log was cut: what was under way is not followed any
-    /// further.
+    /// Discards the appends that await flush or commit. Called when leadership ends or the log is
+    /// truncated.
     pub fn clear(&mut self) {
         self.marks.clear();
         self.flushed = 0;
@@ -216,10 +229,10 @@ impl CommitTrace {
 }
 
 impl Mark {
-    /// A slow commit in words, when its response leaves.
+    /// Builds the report for a slow commit whose response is sent at `now`.
     fn describe(&self, now: Instant, untold: u64) -> SlowCommit {
         let committed = self.committed.unwrap_or(now);
-        // Without times the followers were faster than this node's own disk.
+        // The times are missing if the followers were faster than the local disk.
         let times = self.times.unwrap_or(GroupTimes {
             started: self.appended,
             written: self.appended,
@@ -245,7 +258,7 @@ impl Mark {
     }
 }
 
-/// Nanoseconds from one moment to another; 0 if they are the other way round.
+/// Returns the nanoseconds from `from` to `to`, or 0 if `to` is earlier.
 pub(super) fn ns(from: Instant, to: Instant) -> u64 {
     to.0.saturating_sub(from.0)
 }

@@ -1,10 +1,10 @@
-//! Reports damaged records of this node and its followers, and a disk that is filling.
+//! Reports damaged records on this node and its followers, and low disk space.
 
 use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, OffsetRange, Raft};
 use quorate_replica::replica::{RepairState, Replica};
 
-/// Between two reports of a problem: a problem that nobody repeats counts as over.
+/// The interval at which ongoing problems are reported again, so that they do not expire.
 const REPORT_EVERY_MS: u64 = 10_000;
 
 #[derive(Default)]
@@ -22,7 +22,8 @@ impl DiskProblems {
         }
     }
 
-    /// Called once a turn. Costs two comparisons unless it is time to report.
+    /// Reports disk problems periodically and whenever the local damage changes. Called in every
+    /// full iteration, and costs two comparisons if nothing is due.
     pub(super) fn watch(&mut self, now: Instant, replica: &Replica, free_bytes: Option<u64>) {
         let raft = replica.raft();
         let own = raft.damaged_records();
@@ -31,7 +32,7 @@ impl DiskProblems {
         }
         self.own = own;
         self.next_report = now.plus_ms(REPORT_EVERY_MS);
-        let needed = room_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
+        let needed = free_space_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
         if free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed) {
             let text = "the log will soon have filled its disk. Free disk space, or keep fewer \
                         records (see \"Disk space\" in docs/retention.md)";
@@ -51,7 +52,8 @@ impl DiskProblems {
         }
     }
 
-    /// `lacks`: no other voter that responds has the records.
+    /// Reports the damaged range of node `id`, if any. `lacks` means that no reachable voter has
+    /// those records.
     fn report(
         &self,
         now: Instant,
@@ -91,8 +93,8 @@ fn address_of(raft: &Raft, id: NodeId) -> String {
     address.unwrap_or_default()
 }
 
-/// Room for a quarter more of log, and for the next snapshot.
-fn room_needed(log: u64, snapshot: u64) -> u64 {
+/// Returns the free space needed for 25 % more data plus the next snapshot.
+fn free_space_needed(log: u64, snapshot: u64) -> u64 {
     (log + snapshot) / 4 + snapshot
 }
 
@@ -102,8 +104,8 @@ mod tests {
 
     #[test]
     fn a_log_needs_room_to_grow_and_for_its_next_snapshot() {
-        assert_eq!(room_needed(0, 0), 0);
-        assert_eq!(room_needed(4000, 0), 1000);
-        assert_eq!(room_needed(3000, 1000), 2000);
+        assert_eq!(free_space_needed(0, 0), 0);
+        assert_eq!(free_space_needed(4000, 0), 1000);
+        assert_eq!(free_space_needed(3000, 1000), 2000);
     }
 }

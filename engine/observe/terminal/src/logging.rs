@@ -1,8 +1,10 @@
-//! The log: lines go through a bounded queue to a thread that writes them to standard error.
+//! Non-blocking logging to standard error.
 //!
-//! Whoever logs never waits for whoever reads: if the reader stops (a full pipe, a slow terminal, a
-//! stalled disk), the queue fills, further lines are dropped, and their number stands where they
-//! are missing. Only a node has this thread; other commands write directly.
+//! Lines pass through a bounded queue to a writer thread, so logging never blocks an event loop. If
+//! the output stalls (a full pipe, a slow terminal, a stalled disk), the queue fills and further
+//! lines are dropped. A notice with the number of dropped lines appears in their place.
+//!
+//! Only a node uses the queue. Other commands write directly.
 
 use crossbeam_queue::ArrayQueue;
 use std::backtrace::{Backtrace, BacktraceStatus};
@@ -17,27 +19,29 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer as FormatWriter;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
-/// Lines that may wait for the reader of the log.
+/// The capacity of the logging queue, in lines.
 const LINES_MAX: usize = 4096;
-/// Bytes of a line that are kept; with [`LINES_MAX`] this bounds the memory to 16 MiB.
+/// The length at which a queued line is truncated. With [`LINES_MAX`], this bounds the queue's
+/// memory to 16 MiB.
 const LINE_BYTES_MAX: usize = 4096;
 
-/// How long a process that ends waits for the reader of its last lines.
+/// How long an exiting process waits for its queued log lines to be written.
 pub const EXIT_PATIENCE: Duration = Duration::from_secs(1);
-/// The same after a panic: other threads are still at work, so this is short.
-const PANIC_PATIENCE: Duration = Duration::from_millis(200);
+/// How long to wait for queued log lines after a panic. This is short because other threads are
+/// still running.
+const PANIC_FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How lines look.
+/// The output format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON object per line.
     Json,
 }
 
 impl Format {
-    /// The value of `--log-format`.
+    /// Returns the value of `--log-format` that selects this format.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -47,10 +51,10 @@ impl Format {
     }
 }
 
-/// The queue, once a node has started logging.
+/// The global logging queue, set only if logging was started with a queue.
 static QUEUE: OnceLock<Queue> = OnceLock::new();
 
-/// A line, and how many were dropped before it.
+/// A queued log line and the number of lines dropped immediately before it.
 struct Line {
     dropped: u64,
     bytes: Vec<u8>,
@@ -58,7 +62,7 @@ struct Line {
 
 struct Queue {
     lines: ArrayQueue<Line>,
-    /// Dropped since the last line that found room.
+    /// The number of dropped lines that have not been reported yet.
     dropped: AtomicU64,
     dropped_total: AtomicU64,
     queued: AtomicU64,
@@ -78,7 +82,7 @@ impl Queue {
         }
     }
 
-    /// Takes a line, or drops it if there is no room. Never waits.
+    /// Enqueues a line, or drops it if the queue is full. Never blocks.
     fn push(&self, bytes: &[u8]) {
         let dropped = self.dropped.swap(0, Ordering::AcqRel);
         let line = Line {
@@ -99,14 +103,14 @@ impl Queue {
         }
     }
 
-    /// Writes all that waits.
+    /// Writes all queued lines to `out`, with notices for any dropped lines.
     fn write_out(&self, out: &mut impl Write, format: Format) {
         while let Some(line) = self.lines.pop() {
             if line.dropped > 0 {
                 self.write_notice(out, line.dropped, format);
             }
             if out.write_all(&line.bytes).is_err() {
-                // A full disk, for one: told when there is room again.
+                // The disk may be full, for example. Report the loss once writes succeed again.
                 self.dropped.fetch_add(1, Ordering::AcqRel);
                 self.dropped_total.fetch_add(1, Ordering::Relaxed);
             }
@@ -119,14 +123,15 @@ impl Queue {
         let _ = out.flush();
     }
 
-    /// Says that lines are missing; if that cannot be written either, the next notice says it.
+    /// Writes a notice about dropped lines. If that fails, the count carries over to the next
+    /// notice.
     fn write_notice(&self, out: &mut impl Write, dropped: u64, format: Format) {
         if out.write_all(notice(dropped, format).as_bytes()).is_err() {
             self.dropped.fetch_add(dropped, Ordering::AcqRel);
         }
     }
 
-    /// Writes for as long as the process lives.
+    /// Runs the writer thread for the lifetime of the process.
     fn run(&self, format: Format) {
         let _ = self.writer.set(thread::current());
         let mut out = io::stderr();
@@ -153,7 +158,7 @@ impl Queue {
     }
 }
 
-/// The line as it is kept: at most so many bytes, and ended.
+/// Copies a line, truncating it with a marker if it exceeds [`LINE_BYTES_MAX`].
 fn cut(bytes: &[u8]) -> Vec<u8> {
     if bytes.len() <= LINE_BYTES_MAX {
         return bytes.to_vec();
@@ -163,17 +168,18 @@ fn cut(bytes: &[u8]) -> Vec<u8> {
     line
 }
 
-/// An event as one line. Its texts may come from strangers, who must not forge further lines.
+/// Escapes the line breaks within a log event, so that untrusted text cannot forge additional
+/// lines.
 fn one_line(event: &[u8]) -> String {
     let event = String::from_utf8_lossy(event);
     let text = event.strip_suffix('\n').unwrap_or(&event);
     text.replace('\n', "\\n").replace('\r', "\\r") + "\n"
 }
 
-/// The line that stands for dropped ones.
+/// Formats the notice that replaces dropped lines.
 fn notice(dropped: u64, format: Format) -> String {
     let mut at = String::new();
-    // A clock that cannot be read leaves the time out.
+    // Omit the timestamp if the clock cannot be read.
     let _ = SystemTime.format_time(&mut FormatWriter::new(&mut at));
     let words =
         format!("{dropped} log lines are missing here: standard error failed or was too slow");
@@ -186,7 +192,7 @@ fn notice(dropped: u64, format: Format) -> String {
     }
 }
 
-/// Takes whole lines: tracing formats each into memory and writes it at once.
+/// The output sink for `tracing`, which passes each formatted event in a single write.
 struct LineWriter;
 
 impl Write for LineWriter {
@@ -204,10 +210,11 @@ impl Write for LineWriter {
     }
 }
 
-/// Starts logging. `through_queue` for a node: its loops must not wait for the reader of the log.
+/// Installs the global `tracing` subscriber. A node sets `through_queue`, so that its event loops
+/// never block on standard error.
 ///
 /// # Panics
-/// If the thread cannot be started, or logging has been started already.
+/// Panics if the writer thread cannot be spawned or logging was already started.
 pub fn start(filter: EnvFilter, format: Format, through_queue: bool) {
     let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -225,40 +232,41 @@ pub fn start(filter: EnvFilter, format: Format, through_queue: bool) {
     }
 }
 
-/// A line of our own making, such as the last words of a process. It ends with a line feed.
+/// Writes a raw line to the log output, such as a final error message. `line` must end with a
+/// newline.
 pub fn say(line: &str) {
     match QUEUE.get() {
         Some(queue) => queue.push(line.as_bytes()),
-        // Nobody reads it: nothing to do about that.
+        // There is nowhere to report a failure of standard error.
         None => {
             let _ = io::stderr().write_all(line.as_bytes());
         }
     }
 }
 
-/// Waits until all lines are written, for `patience` at most.
+/// Waits up to `patience` for all queued lines to be written.
 pub fn flush(patience: Duration) {
     if let Some(queue) = QUEUE.get() {
         queue.flush(patience);
     }
 }
 
-/// Lines dropped since the start.
+/// Returns the number of log lines dropped since startup.
 #[must_use]
 pub fn dropped_lines() -> u64 {
     let dropped = |queue: &Queue| queue.dropped_total.load(Ordering::Relaxed);
     QUEUE.get().map_or(0, dropped)
 }
 
-/// Lines that wait for the reader of the log.
+/// Returns the number of log lines waiting in the queue.
 #[must_use]
 pub fn waiting_lines() -> i64 {
     let waiting = |queue: &Queue| i64::try_from(queue.lines.len()).unwrap_or(i64::MAX);
     QUEUE.get().map_or(0, waiting)
 }
 
-/// Writes what a panic says, as Rust's own hook does, without waiting for a reader that is not
-/// there.
+/// Writes a panic message like Rust's default hook, but through the logging queue, so that a
+/// stalled standard error delays it only briefly.
 pub fn tell_panic(info: &PanicHookInfo<'_>) {
     let thread = thread::current();
     let name = thread.name().unwrap_or("<unnamed>");
@@ -267,9 +275,9 @@ pub fn tell_panic(info: &PanicHookInfo<'_>) {
     if backtrace.status() == BacktraceStatus::Captured {
         let _ = writeln!(text, "stack backtrace:\n{backtrace}");
     }
-    // Line by line, since a line is cut when it is long.
+    // Queue each line separately, because long entries are truncated.
     text.lines().for_each(|line| say(&format!("{line}\n")));
-    flush(PANIC_PATIENCE);
+    flush(PANIC_FLUSH_TIMEOUT);
 }
 
 #[cfg(test)]
@@ -302,7 +310,7 @@ mod tests {
         for number in 0..LINES_MAX + 7 {
             queue.push(format!("{number}\n").as_bytes());
         }
-        // The reader takes one line, so that there is room for another.
+        // Free one slot in the queue.
         assert!(queue.lines.pop().is_some());
         queue.push(b"later\n");
         queue.push(b"dropped as well\n");

@@ -1,50 +1,51 @@
-//! How far long work is, on standard error.
+//! Progress reports on standard error for long-running operations.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Instant;
 
-/// Says how far work is, in a line per second at most.
+/// A progress reporter that prints at most one line per second, plus one on completion.
 pub struct Meter {
-    /// What is done with the bytes.
+    /// The verb that starts each line, such as "checked".
     done: &'static str,
     is_shown: bool,
     started: Instant,
-    told: Instant,
+    printed_at: Instant,
 }
 
-#[allow(clippy::disallowed_methods)] // a person watches, and no loop runs it
+#[allow(clippy::disallowed_methods)] // reports real time, outside the event loops
 impl Meter {
-    /// For a terminal, or `always`.
+    /// Creates a reporter whose lines start with `done`. It prints only if standard error is a
+    /// terminal or `always` is set.
     pub fn new(done: &'static str, always: bool) -> Self {
         let started = Instant::now();
         Self {
             done,
             is_shown: always || io::stderr().is_terminal(),
             started,
-            told: started,
+            printed_at: started,
         }
     }
 
-    /// Prints a line if one is due: at the end, and a second after the last.
+    /// Prints the progress if the work is complete or a second has passed since the last line.
     pub fn tell(&mut self, bytes: u64, bytes_total: u64) {
         let now = Instant::now();
-        let is_due = (now - self.told).as_secs() >= 1 || bytes >= bytes_total;
+        let is_due = (now - self.printed_at).as_secs() >= 1 || bytes >= bytes_total;
         if !self.is_shown || !is_due {
             return;
         }
-        self.told = now;
+        self.printed_at = now;
         let line = progress_line(self.done, bytes, bytes_total, self.elapsed_ms());
-        // Nobody may read it.
+        // Standard error may be closed.
         let _ = writeln!(io::stderr(), "{line}");
     }
 
-    /// Since the work began.
+    /// Returns the time since the reporter was created.
     pub fn elapsed_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 
-/// Bytes, share, speed, and the time that is left at that speed.
+/// Formats the bytes processed, the percentage, the speed and the estimated remaining time.
 fn progress_line(done: &str, bytes: u64, bytes_total: u64, elapsed_ms: u64) -> String {
     const MIB: u64 = 1024 * 1024;
     let percent = (bytes * 100).checked_div(bytes_total).unwrap_or(100);

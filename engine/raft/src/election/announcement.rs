@@ -1,6 +1,7 @@
-//! BeginQuorumEpoch and EndQuorumEpoch requests: a leader makes itself known, or resigns.
+//! Handles BeginQuorumEpoch and EndQuorumEpoch, with which a leader announces itself or resigns.
 
 use crate::error_code::ErrorCode;
+use crate::identity::stamp::Stamp;
 use crate::message::{BeginQuorumEpochRequest, EndQuorumEpochRequest, EpochResponse, Response};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken, Role};
@@ -8,15 +9,16 @@ use crate::raft::{Raft, State};
 use crate::types::{Endpoint, Epoch, Instant, NodeId};
 
 impl Raft {
-    /// A BeginQuorumEpoch request came in (Kafka `KafkaRaftClient.handleBeginQuorumEpochRequest`).
+    /// Handles a BeginQuorumEpoch request (Kafka `KafkaRaftClient.handleBeginQuorumEpochRequest`).
     pub(crate) fn on_begin(
         &mut self,
         now: Instant,
         token: RequestToken,
         request: &BeginQuorumEpochRequest,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
-        let error = self.take_begin(now, request, out).err();
+        let error = self.take_begin(now, request, stamp, out).err();
         let response = Response::BeginQuorumEpoch(self.epoch_response(error));
         let output = Output::Respond { token, response };
         self.election.answer(token, output, out);
@@ -26,6 +28,7 @@ impl Raft {
         &mut self,
         now: Instant,
         request: &BeginQuorumEpochRequest,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) -> Result<(), ErrorCode> {
         let endpoint = request.endpoint.clone();
@@ -36,24 +39,28 @@ impl Raft {
             // The leader is alive after all.
             self.leave_prospective(now, "the leader made itself known again", out);
         }
-        // It says that the leader is there, not that it serves. Where a Fetch has failed, only one
-        // that succeeds counts.
+        // The request shows that the leader is alive, but not that it serves Fetches. So after a
+        // failed Fetch, it does not restart the timer.
         if !self.requests.has_failed(request.leader_id) {
             self.on_leader_contact(now);
         }
-        // Only now: the leadership is true whoever the message was for.
-        if request.voter.is_some_and(|key| !self.is_meant(key)) {
+        // Checked late, because the leader information is valid even if the request was meant for
+        // another voter.
+        if request
+            .voter
+            .is_some_and(|key| !self.is_addressed_to_self(key))
+        {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
-        self.on_holders_named(&request.holders);
+        self.on_holders_named(&request.holders, stamp);
         if !self.learn_holders(now, &request.holders) {
-            // The leader asks again, and may rely on it then.
+            // The holders are not durable yet. The leader retries until they are.
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
         Ok(())
     }
 
-    /// An EndQuorumEpoch request came in (Kafka `KafkaRaftClient.handleEndQuorumEpochRequest`).
+    /// Handles an EndQuorumEpoch request (Kafka `KafkaRaftClient.handleEndQuorumEpochRequest`).
     pub(crate) fn on_end(
         &mut self,
         now: Instant,
@@ -63,7 +70,7 @@ impl Raft {
     ) {
         let is_own_epoch = request.epoch == self.epoch();
         if is_own_epoch && request.leader_id == self.local_id() && self.role() == Role::Leader {
-            self.on_order_to_end(now, token, request, out);
+            self.on_transfer_request(now, token, request, out);
             return;
         }
         let accepted = if is_own_epoch && request.leader_id == -1 {
@@ -97,7 +104,7 @@ impl Raft {
         }
     }
 
-    /// Takes note of a leader that speaks for itself, and follows it if that is news.
+    /// Validates a node's claim to lead `epoch`, and starts following it if necessary.
     fn accept_leader(
         &mut self,
         now: Instant,
@@ -109,8 +116,8 @@ impl Raft {
         if epoch < self.epoch() {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
-        if !self.is_in_reach(epoch) {
-            self.refuse_leap(leader_id, out);
+        if !self.is_plausible_epoch(epoch) {
+            self.report_implausible_epoch(leader_id, out);
             return Err(ErrorCode::INVALID_REQUEST);
         }
         if leader_id < 0 {
@@ -139,7 +146,8 @@ impl Raft {
         Ok(())
     }
 
-    /// The leader may have moved. What becomes of a Fetch to its old address says nothing then.
+    /// Updates the leader's address. If it changed, the non-pipelined Fetches in flight are
+    /// discarded.
     pub(crate) fn on_leader_endpoint(&mut self, endpoint: Endpoint) {
         let endpoint = Some(endpoint);
         if self.leader_endpoint != endpoint {
@@ -151,14 +159,15 @@ impl Raft {
         }
     }
 
-    /// What contradicts that `leader_id` leads, `known` being the leader of that epoch.
+    /// Returns the reason why `leader_id` cannot be the leader, if any. `known` is the leader
+    /// already known for the epoch.
     fn why_not_leader(&self, leader_id: NodeId, known: Option<NodeId>) -> Option<&'static str> {
         match known {
             Some(known) if known == leader_id => None,
             Some(_) => Some("a second leader in one epoch"),
             None if leader_id == self.local_id() => Some("another process uses this node's id"),
-            // As for votes: a stranger must not depose anybody. An observer may not know the
-            // voters, it follows whoever leads. So does a replica whose voters can change.
+            // As with votes, a non-voter must not depose a leader. But an observer may not know the
+            // voters, and a dynamic voter set may be stale, so such replicas follow any leader.
             None if self.is_voter()
                 && (!self.may_voters_have_changed()
                     || self.is_mutant(Mutant::UnknownLeaderRefused))

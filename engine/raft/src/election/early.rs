@@ -1,51 +1,63 @@
-//! Early pre-vote: a leader at whose address nobody listens is dead, and its followers need not
-//! wait for the fetch timeout to find that out.
+//! Early pre-vote: replaces a dead leader without waiting for the fetch timeout.
 //!
-//! When a process dies, the kernel closes its connections and refuses new ones at once. A follower
-//! whose connection breaks connects again; a refusal counts at once, and silence after the
-//! time that `silence.rs` allows. From then on it grants pre-votes, and after a short
-//! pause at random it asks for them itself. Nothing else changes: an election still needs the
-//! pre-votes of a majority, and whoever still hears the leader refuses. The follower then goes back
-//! to what it was, with what is left of its fetch timer.
+//! When a process dies, the kernel closes its connections and refuses new ones. A follower whose
+//! connection breaks reconnects. It suspects the leader immediately if the connection is refused,
+//! or after the timeout of `failure_detector` if the leader is silent. From then on it grants
+//! pre-votes, and after a short random delay it asks for them itself.
+//!
+//! The election rules are unchanged: a majority must grant the pre-vote, and voters that are still
+//! in contact with the leader refuse. In that case the replica resumes following with the remainder
+//! of its fetch timer.
 
-use crate::election::silence::Watch;
+use crate::election::failure_detector::SilenceTimer;
 use crate::raft::{Raft, State};
 use crate::requests::backoff_ms;
 use crate::types::{Instant, NodeId};
 
 const NANOS_PER_MS: u64 = 1_000_000;
 
-/// What a follower makes of a leader that may be dead.
+/// A follower's state for starting an early pre-vote against a leader that may be dead.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Early {
-    /// The leader was silent or its port was closed, and it has given no sign of life since.
+pub(crate) struct EarlyPreVote {
+    /// Whether the leader went silent or refused a connection, and has made no contact since.
     pub(crate) is_leader_gone: bool,
-    /// When to ask for pre-votes although the fetch timer still runs.
+    /// The time at which to start a pre-vote, ahead of the fetch timeout.
     pub(crate) deadline: Option<Instant>,
-    /// How often that was in vain since the leader's last sign of life.
+    /// The number of failed early pre-votes since the last contact with the leader.
+    ///
+    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
+    /// appears dead.
     attempts: u32,
 }
 
-/// What a prospective that stands early goes back to if others still hear the leader.
+/// The follower state that is restored if an early pre-vote fails.
+///
+/// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
+/// appears dead.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct WayBack {
-    /// The fetch timer of the follower that it was. Once it is over nothing is early any more.
+pub(crate) struct SavedFollower {
+    /// The time at which the follower's fetch timeout would have expired. A pre-vote that started
+    /// before this time is treated as an ordinary pre-vote from then on.
     fetch_deadline: Instant,
     attempts: u32,
-    watch: Watch,
+    watch: SilenceTimer,
 }
 
-impl WayBack {
+impl SavedFollower {
     pub(crate) fn is_open(&self, now: Instant) -> bool {
         self.fetch_deadline > now
     }
 }
 
 impl Raft {
-    /// The leader is silent or its port is closed. That says something only of a leader that was
-    /// there before; and if it had resigned, its successors have an order.
+    /// Marks the leader as presumed dead, because it is silent or refuses connections. Also
+    /// schedules an early pre-vote, provided that this replica may start elections and no voter is
+    /// known to lack pre-vote support.
+    ///
+    /// Does nothing if the leader was never reached, or if it resigned and so has already ranked
+    /// its successors.
     pub(crate) fn on_leader_gone(&mut self, now: Instant) {
-        let may_ask = self.may_stand() && self.voter_without_pre_vote.is_none();
+        let may_ask = self.may_campaign() && self.voter_without_pre_vote.is_none();
         let State::Follower(follower) = &mut self.state else {
             return;
         };
@@ -55,14 +67,14 @@ impl Raft {
         let early = &mut follower.early;
         early.is_leader_gone = true;
         if may_ask && early.deadline.is_none() {
-            // A replica with a full disk leaves the first turn to the others.
-            let pauses = early.attempts + u32::from(self.is_disk_full);
-            self.ask_early_after(now, pauses);
+            // A replica with a full disk lets the others go first.
+            let pauses = early.attempts + u32::from(self.is_disk_full());
+            self.schedule_early_pre_vote(now, pauses);
         }
     }
 
-    /// Asks for pre-votes after the retry backoff for so many failures, and the jitter.
-    fn ask_early_after(&mut self, now: Instant, failures: u32) {
+    /// Schedules a pre-vote after the retry backoff for `failures` failures, plus jitter.
+    fn schedule_early_pre_vote(&mut self, now: Instant, failures: u32) {
         let (base_ms, max_ms) = (
             self.config.retry_backoff_ms,
             self.config.retry_backoff_max_ms,
@@ -78,43 +90,59 @@ impl Raft {
         }
     }
 
-    /// This follower has promised its vote. To stand as well now would split the votes.
-    pub(crate) fn make_way(&mut self, now: Instant) {
+    /// Postpones this follower's early pre-vote after it granted one to another replica, to avoid a
+    /// split vote.
+    ///
+    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
+    /// appears dead.
+    pub(crate) fn postpone_early_pre_vote(&mut self, now: Instant) {
         if matches!(&self.state, State::Follower(follower) if follower.early.deadline.is_some()) {
-            self.ask_early_after(now, 1);
+            self.schedule_early_pre_vote(now, 1);
         }
     }
 
-    /// What there is to go back to for a follower that stands now.
-    pub(crate) fn way_back(&self, now: Instant) -> Option<WayBack> {
+    /// Returns the follower state to restore if a pre-vote that starts now fails, or `None` if the
+    /// pre-vote is not early.
+    ///
+    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
+    /// appears dead.
+    pub(crate) fn saved_follower(&self, now: Instant) -> Option<SavedFollower> {
         let State::Follower(follower) = &self.state else {
             return None;
         };
         let is_early = follower.fetch_deadline > now && !follower.leader_resigned;
-        is_early.then_some(WayBack {
+        is_early.then_some(SavedFollower {
             fetch_deadline: follower.fetch_deadline,
             attempts: follower.early.attempts,
             watch: follower.watch,
         })
     }
 
-    /// Whether a prospective stands in vain: the leader itself responds, or, if it stands early,
-    /// too many of the voters that are there still hear it. A leader whose responses to Fetches are
-    /// lost sends it back only once.
-    pub(crate) fn must_go_back(&self, now: Instant) -> bool {
+    /// Returns whether to abandon the pre-vote because the leader is alive. This is the case if
+    /// either:
+    ///
+    /// - The leader itself refused the pre-vote and has not resigned. After a fetch timeout this
+    ///   counts only once, because the leader's Fetch responses may be getting lost.
+    /// - The pre-vote started before the fetch timeout, and cannot be won with the reachable
+    ///   voters.
+    pub(crate) fn should_abandon_pre_vote(&self, now: Instant) -> bool {
         let State::Prospective(state) = &self.state else {
             return false;
         };
         let refuses = |id: NodeId| state.tally.answer(id) == Some(false);
-        let is_early = state.way_back.is_some_and(|back| back.is_open(now));
+        let is_early = state.saved_follower.is_some_and(|back| back.is_open(now));
         let has_response = !state.leader_resigned && self.leader_id().is_some_and(refuses);
-        (has_response && (is_early || !self.was_sent_back))
+        (has_response && (is_early || !self.has_abandoned_pre_vote))
             || (is_early && state.tally.is_lost_without(&self.gone))
     }
 
-    /// Goes on with the fetch timer as it was. The next pause is longer.
-    pub(crate) fn resume_following(&mut self, now: Instant, way_back: Option<WayBack>) {
-        let Some(back) = way_back.filter(|back| back.is_open(now)) else {
+    /// Restores the fetch timer after a failed early pre-vote, and increases the backoff for the
+    /// next one.
+    ///
+    /// An early pre-vote is one that a follower starts before its fetch timeout, because the leader
+    /// appears dead.
+    pub(crate) fn resume_following(&mut self, now: Instant, saved_follower: Option<SavedFollower>) {
+        let Some(back) = saved_follower.filter(|back| back.is_open(now)) else {
             return;
         };
         if let State::Follower(follower) = &mut self.state {
@@ -122,7 +150,7 @@ impl Raft {
             follower.has_fetched = true;
             follower.watch = back.watch;
             follower.watch.deadline = None;
-            follower.early = Early {
+            follower.early = EarlyPreVote {
                 is_leader_gone: true,
                 deadline: None,
                 attempts: back.attempts.saturating_add(1),

@@ -1,9 +1,10 @@
-//! Vote requests: who gets this replica's vote, or the promise of it.
+//! Decides whether to grant a vote (KIP-595) or a pre-vote (KIP-996).
 //!
-//! The rules of KIP-595 (Vote) and KIP-996 (pre-vote), one row per state. A vote is given once per
-//! epoch; the response waits until it is on disk (see `held`).
+//! A replica grants one vote per epoch, and holds the response until the vote is durable (see
+//! `persistence`).
 
 use crate::error_code::ErrorCode;
+use crate::identity::stamp::Stamp;
 use crate::message::{Response, VoteRequest, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs, RequestToken};
@@ -11,15 +12,17 @@ use crate::raft::{Raft, State};
 use crate::types::{Epoch, Instant, Offset, ReplicaKey};
 
 impl Raft {
-    /// A Vote request came in (Kafka `KafkaRaftClient.handleVoteRequest`).
+    /// Handles a Vote request (Kafka `KafkaRaftClient.handleVoteRequest`).
     pub(crate) fn on_vote(
         &mut self,
         now: Instant,
         token: RequestToken,
         request: &VoteRequest,
+        sender_start: u64,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
-        let (error, granted) = match self.decide_vote(now, request, out) {
+        let (error, granted) = match self.decide_vote(now, request, sender_start, stamp, out) {
             Ok(granted) => (ErrorCode::NONE, granted),
             Err(error) => (error, false),
         };
@@ -36,6 +39,8 @@ impl Raft {
         &mut self,
         now: Instant,
         request: &VoteRequest,
+        sender_start: u64,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) -> Result<bool, ErrorCode> {
         let VoteRequest { epoch, replica, .. } = *request;
@@ -50,13 +55,14 @@ impl Raft {
         }
         let is_binding = epoch > self.epoch() || !request.pre_vote;
         let is_voter = self.voters().contains(replica);
-        // Without any voters it has not read yet who they are.
+        // An empty voter set means that this replica has not learned the voters yet.
         if self.may_voters_have_changed() || self.voters().is_empty() {
-            // This replica may have missed that the other one became a voter, or that it is none
-            // any more itself: logs decide. But who hears a leader lets no stranger depose it.
+            // The local voter set may be stale, so the log comparison decides. But a replica that
+            // is in contact with a leader does not let a non-voter depose it.
             let hears_leader =
                 !self.may_pre_vote(now) && !self.is_mutant(Mutant::StrangerDeposesLeader);
-            // A stranger with a shorter log gets no vote. Its epochs would only end elections.
+            // A non-voter with a shorter log gets no vote. Adopting its epoch would only disrupt
+            // elections.
             let is_behind = !self.log.is_no_longer_than(request.last);
             let refuses = self.is_mutant(Mutant::StrangerRefused) || hears_leader || is_behind;
             if is_binding && !is_voter && refuses {
@@ -64,37 +70,47 @@ impl Raft {
                 return Ok(false);
             }
         } else if is_binding && !is_voter {
-            // Kafka would take the epoch over, and with it whoever was removed from the quorum or
-            // never was in it could depose the leader again and again, or use up the vote.
+            // Kafka would adopt the epoch. A node outside the quorum could then depose the leader
+            // repeatedly, or use up the vote.
             let what = "a vote request of a node that is not a voter";
             self.conflict(what, Some(replica.id), out);
             return Ok(false);
         }
-        if !self.is_in_reach(epoch) {
-            self.refuse_leap(replica.id, out);
+        if !self.is_plausible_epoch(epoch) {
+            self.report_implausible_epoch(replica.id, out);
             return Err(ErrorCode::INVALID_REQUEST);
         }
         if epoch > self.epoch() {
             let reason = "a voter stands for election in a newer epoch";
             self.become_unattached(now, epoch, None, reason, out);
         }
-        if request.voter.is_some_and(|key| !self.is_meant(key)) {
+        if request
+            .voter
+            .is_some_and(|key| !self.is_addressed_to_self(key))
+        {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
-        Ok(self.vote(now, request))
+        Ok(self.vote(now, request, sender_start, stamp))
     }
 
-    /// Whether a request for the voter `key` is for this replica. A negative id names nobody.
-    pub(crate) fn is_meant(&self, key: ReplicaKey) -> bool {
+    /// Returns whether a request addressed to `key` is meant for this replica. A negative id
+    /// matches any replica.
+    pub(crate) fn is_addressed_to_self(&self, key: ReplicaKey) -> bool {
         let local = self.config.local;
         let is_directory = !key.directory_id.is_defined() || key.directory_id == local.directory_id;
         key.id < 0 || (key.id == local.id && is_directory)
     }
 
-    /// The rule of the current state, for a request of this epoch.
-    fn vote(&mut self, now: Instant, request: &VoteRequest) -> bool {
+    /// Decides on a vote or pre-vote request of the current epoch. Returns whether it is granted.
+    fn vote(
+        &mut self,
+        now: Instant,
+        request: &VoteRequest,
+        sender_start: u64,
+        stamp: Option<&Stamp>,
+    ) -> bool {
         let is_up_to_date = self.log.is_no_longer_than(request.last)
-            && self.may_support(now, request)
+            && self.bootstrap_allows_vote(now, request, stamp)
             && self.ms_until_first_election(now) == 0;
         if request.pre_vote {
             return self.pre_vote(now, request.replica, is_up_to_date);
@@ -109,7 +125,9 @@ impl Raft {
         } = *self.election();
         match (voted, leader_id) {
             // The log was compared when the vote was given.
-            (Some(voted), _) => voted.matches(request.replica) && self.has_vote_of_start(),
+            (Some(voted), _) => {
+                voted.matches(request.replica) && self.has_vote_of_start(sender_start)
+            }
             (None, Some(_)) => false,
             (None, None) if is_up_to_date => {
                 let voted = ElectionState {
@@ -117,35 +135,39 @@ impl Raft {
                     leader_id,
                     voted: Some(request.replica),
                 };
-                self.add_vote(now, voted);
+                self.add_vote(now, voted, sender_start);
                 true
             }
             (None, None) => false,
         }
     }
 
-    /// Whether `replica` would get a vote. That it asks tells this replica something as well.
+    /// Returns whether to grant a pre-vote to `replica`, and adjusts the local election timers
+    /// accordingly.
     fn pre_vote(&mut self, now: Instant, replica: ReplicaKey, is_up_to_date: bool) -> bool {
         if !is_up_to_date {
-            // It misses the leader as well: if it has refused, it will think differently now. One
-            // that is granted its own pre-vote is not asked, or both might stand.
+            // The sender has lost the leader too, so it may now grant a pre-vote that it refused
+            // earlier. A sender whose own pre-vote is granted is not asked again, or both might
+            // become candidates.
             if let State::Prospective(_) = self.state {
-                self.requests.end_pause(replica.id);
+                self.requests.clear_backoff(replica.id);
             }
             self.hurry_after_shorter_log(now);
             return false;
         }
         let granted = self.may_pre_vote(now);
         if granted {
-            self.make_way(now);
+            self.postpone_early_pre_vote(now);
             self.wait_for_candidate(now);
         }
         granted
     }
 
-    /// Whether a pre-vote of an up-to-date replica is granted: not against a leader that is known
-    /// to be there (KIP-996), unless it has said that it resigns, its port is closed, or it is
-    /// silent. A replica that never stands can be a voter in the logs of others.
+    /// Returns whether this replica would grant a pre-vote to an up-to-date candidate.
+    ///
+    /// A leader always refuses. A follower refuses from its first successful Fetch until the leader
+    /// resigns, refuses a connection or goes silent (KIP-996). All other roles grant the pre-vote.
+    /// Observers follow the same rule, because other logs may list them as voters.
     fn may_pre_vote(&self, now: Instant) -> bool {
         match &self.state {
             State::Leader(_) => false,
@@ -159,10 +181,11 @@ impl Raft {
         }
     }
 
-    /// Gives this epoch's vote. The replica stays in its state, but starts it anew.
-    fn add_vote(&mut self, now: Instant, voted: ElectionState) {
+    /// Records the vote for this epoch. The replica keeps its role, but resets its election timer
+    /// and its requests.
+    fn add_vote(&mut self, now: Instant, voted: ElectionState, sender_start: u64) {
         self.election.set(voted);
-        self.on_voted();
+        self.on_voted(sender_start);
         self.requests.reset();
         let deadline = self.random_election_deadline(now);
         let tally = self.is_voter().then(|| self.new_tally());
@@ -177,7 +200,8 @@ impl Raft {
     }
 }
 
-/// A vote is for an epoch after that of the last record, a pre-vote asks in the current one.
+/// Returns whether the log position in a Vote request is valid. The last record must be from an
+/// earlier epoch than the request, or for a pre-vote from the same epoch at most.
 fn is_in_range(request: &VoteRequest) -> bool {
     let last = request.last;
     let is_after_log =

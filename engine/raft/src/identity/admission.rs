@@ -1,9 +1,11 @@
-//! Decides which processes are heard as voters, and which data directory takes the place of a lost
-//! one. What is known of them, and why that matters, is in `identity`.
+//! Decides which processes are accepted as voters, and when a new data directory may replace a lost
+//! one. The parent module describes the rules and the state.
 
 use crate::error_code::ErrorCode;
 use crate::identity::stamp::Stamp;
-use crate::identity::{Held, Holder, Introduction, RefusalReason, are_on_other_disks, names_disk};
+use crate::identity::{
+    Holder, HolderEntry, Introduction, RefusalReason, are_on_other_disks, names_disk,
+};
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
 use crate::output::{Output, Outputs, RequestToken};
@@ -12,8 +14,8 @@ use crate::replication::progress::Progress;
 use crate::types::{DirectoryId, Endpoint, Instant, NodeId, Offset, ReplicaKey};
 use alloc::vec::Vec;
 
-/// The process before must be silent for so many fetch timeouts before another directory may take
-/// its place.
+/// The number of fetch timeouts for which a voter must be silent before another directory may
+/// replace it.
 const REPLACEMENT_FETCH_TIMEOUTS: u64 = 3;
 
 impl Raft {
@@ -65,7 +67,7 @@ impl Raft {
             }),
         };
         if reason == RefusalReason::OtherVoters {
-            // It must not follow a leader of this quorum either.
+            // Hide the leader, so that the sender does not follow it.
             match &mut response {
                 Response::Vote(answer) => answer.leader = Default::default(),
                 Response::BeginQuorumEpoch(answer) | Response::EndQuorumEpoch(answer) => {
@@ -79,21 +81,23 @@ impl Raft {
             .answer(token, Output::Respond { token, response }, out);
     }
 
-    /// Why the sender of a request must not be heard, and who it says it is.
+    /// Checks the identity of a request's sender. If it is refused, returns the reason and the
+    /// identity that it claims.
     pub(crate) fn why_refused(
         &mut self,
         now: Instant,
         sender: Option<&Introduction>,
         request: &Request,
+        stamp: Option<&Stamp>,
     ) -> Option<(RefusalReason, ReplicaKey)> {
         let identities = self.identities.as_ref()?;
         if self.has_voters_in_log() {
-            return self.why_copy(now, sender?, request);
+            return self.check_logged_voter(now, sender?, request);
         }
-        // A process keeps the list of its start, also after its log has named the voters.
+        // A process keeps sending its configured list even after its log defines the voters.
         if let Some(sender) = sender
             && self.has_other_voters(sender)
-            && !self.is_from_logged_voters()
+            && !stamp.is_some_and(|stamp| stamp.names_voters)
         {
             return Some((RefusalReason::OtherVoters, sender.replica));
         }
@@ -122,7 +126,7 @@ impl Raft {
             return Some((reason, replica));
         }
         let refused = match request {
-            Request::Vote(_) if self.founds_with_all() => None,
+            Request::Vote(_) if self.awaits_unanimous_bootstrap() => None,
             Request::Vote(vote) => self.check_candidate(now, replica, start, vote.pre_vote),
             Request::Fetch(fetch) if self.check_fetch(fetch).is_none() => {
                 let endpoint = sender.map(|sender| &sender.endpoint);
@@ -133,29 +137,32 @@ impl Raft {
         refused.map(|reason| (reason, replica))
     }
 
-    /// Whether the id of a voter is vacant, or a process has the voter's directory id but not its
-    /// log. Such a process has forgotten the voter's records and votes.
-    fn is_emptied(&self, replica: ReplicaKey, start: u64) -> bool {
+    /// Returns whether a process must be treated as having lost its voter's records and votes. This
+    /// is the case if either:
+    ///
+    /// - The process has the voter's directory id, but runs on a wiped disk.
+    /// - The voter id is vacant, meaning that its directory is being replaced.
+    fn is_wiped(&self, replica: ReplicaKey, start: u64) -> bool {
         let identities = self.identities.as_ref();
         let held = identities.and_then(|identities| identities.held.get(&replica.id));
-        let is_emptied = |held: &Held| {
+        let is_wiped = |held: &HolderEntry| {
             let is_same = held.holder.directory_id == replica.directory_id;
             held.is_vacant() || is_same && are_on_other_disks(held.holder.start, start)
         };
-        held.is_some_and(is_emptied) && !self.is_mutant(Mutant::EmptiedVoterHeard)
+        held.is_some_and(is_wiped) && !self.is_mutant(Mutant::EmptiedVoterHeard)
     }
 
-    /// The same where the log names the voters with their directories: another directory is another
-    /// replica. Only copies of one, and emptied ones, have to be told apart.
-    fn why_copy(
+    /// Checks a request's sender when the log defines the voters. A different directory id is then
+    /// simply a different replica, so only copied, wiped and rolled-back directories are refused.
+    fn check_logged_voter(
         &mut self,
         now: Instant,
         sender: &Introduction,
         request: &Request,
     ) -> Option<(RefusalReason, ReplicaKey)> {
         let replica = sender.replica;
-        // Only a vote and a Fetch that this leader serves make a process count. Copies ask
-        // everybody.
+        // Only a real vote or a Fetch served by this leader registers a process as the holder,
+        // because copies send other requests to every node.
         let is_own = replica == self.identities.as_ref()?.own.replica;
         let counts = match request {
             Request::Vote(vote) => !vote.pre_vote,
@@ -169,7 +176,7 @@ impl Raft {
         if !self.voters().contains(replica) {
             return None;
         }
-        if self.is_emptied(replica, sender.start) {
+        if self.is_wiped(replica, sender.start) {
             let is_heard = match request {
                 Request::Vote(_) => false,
                 Request::Fetch(_) => self.replace(now, replica, sender.start),
@@ -216,8 +223,10 @@ impl Raft {
         None
     }
 
-    /// Whether a process counts voters that this replica does not count, or the other way round.
-    /// Observers need not know the voters.
+    /// Returns whether a process's static voter list conflicts with the local one.
+    ///
+    /// The lists are not compared if either is empty, if the process is an observer in both, or if
+    /// the local log defines the voters.
     pub(crate) fn has_other_voters(&self, process: &Introduction) -> bool {
         let id = process.replica.id;
         let own = self.voters().voters().iter().map(|voter| voter.key.id);
@@ -230,7 +239,7 @@ impl Raft {
             && !self.is_mutant(Mutant::OtherVotersHeard)
     }
 
-    /// The sender of a Vote request.
+    /// Checks the identity of a Vote request's sender, and returns the reason to refuse it, if any.
     fn check_candidate(
         &mut self,
         now: Instant,
@@ -241,12 +250,12 @@ impl Raft {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let hears_strays = self.is_mutant(Mutant::StrayHeard);
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
-        let is_emptied = self.is_emptied(replica, start);
+        let is_wiped = self.is_wiped(replica, start);
         let identities = self.identities.as_mut()?;
         let is_alive = identities.is_alive(replica.id, now, fetch_timeout_ms);
         let known = identities.held.get(&replica.id).map(|held| held.holder);
         let is_other = known.is_some_and(|known| known.directory_id != replica.directory_id);
-        if (is_other || is_emptied) && !hears_strays {
+        if (is_other || is_wiped) && !hears_strays {
             return Some(RefusalReason::OtherDirectory);
         }
         let is_other_start = known.is_some_and(|known| known.start != start);
@@ -261,7 +270,8 @@ impl Raft {
         None
     }
 
-    /// The sender of a Fetch that this leader would count as a voter's.
+    /// Checks the identity of a process that fetches as a voter, and returns the reason to refuse
+    /// it, if any.
     fn check_fetcher(
         &mut self,
         now: Instant,
@@ -277,13 +287,13 @@ impl Raft {
         let hears_copies = self.is_mutant(Mutant::CopyHeard);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let acknowledged = self.acknowledged_by(id);
-        let is_emptied = self.is_emptied(replica, start);
+        let is_wiped = self.is_wiped(replica, start);
         let identities = self.identities.as_mut()?;
         let is_alive = identities.is_alive(id, now, fetch_timeout_ms);
         let known = identities.held.get(&id).map(|held| held.holder);
         match known {
             None => identities.change(id, now, replica.directory_id, start),
-            Some(known) if known.directory_id == replica.directory_id && !is_emptied => {
+            Some(known) if known.directory_id == replica.directory_id && !is_wiped => {
                 let is_restarted = start != known.start && start != 0;
                 if is_restarted && known.start != 0 && !hears_copies {
                     if is_alive {
@@ -312,8 +322,12 @@ impl Raft {
         None
     }
 
-    /// Gives the id of a lost directory to another one, in two steps: first the id is vacant, and
-    /// when all other voters have stored that, the new process holds it. Whether it does now.
+    /// Advances the replacement of a voter's lost data directory, and returns whether `replica` is
+    /// now accepted as that voter.
+    ///
+    /// The voter id is first marked vacant, so that no process may use it. It is assigned to
+    /// `replica` once the leader and all other voters have persisted that mark. The leader does not
+    /// wait for voters that await replacement themselves.
     fn replace(&mut self, now: Instant, replica: ReplicaKey, start: u64) -> bool {
         let id = replica.id;
         let identities = self.identities.as_mut();
@@ -331,7 +345,7 @@ impl Raft {
             return false;
         };
         let held = identities.held.get(&id);
-        if !held.is_some_and(Held::is_vacant) {
+        if !held.is_some_and(HolderEntry::is_vacant) {
             identities.change(id, now, DirectoryId::UNDEFINED, 0);
             leader.voters.insert(id, vacant);
             return false;
@@ -339,7 +353,9 @@ impl Raft {
         let vacant_since = held.map_or(0, |held| held.vacant_since);
         let is_stored = identities.stored >= vacant_since
             && leader.voters.iter().all(|(other, progress)| {
-                *other == id || progress.told >= vacant_since || identities.is_claimed(*other, now)
+                *other == id
+                    || progress.stored_holders_version >= vacant_since
+                    || identities.is_claimed(*other, now)
             });
         if is_stored {
             identities.change(id, now, replica.directory_id, start);
@@ -348,9 +364,15 @@ impl Raft {
         is_stored
     }
 
-    /// Whether the process that holds `id` is gone for long, and all that it had acknowledged is on
-    /// the disks of all other voters. Those that wait for the same cannot be in sync; without them
-    /// there must be a majority.
+    /// Returns whether this replica is the leader and may replace the data directory of voter `id`.
+    /// All of the following must hold:
+    ///
+    /// - The old process has been silent for long enough, or has already lost the voter id.
+    /// - All other voters are in sync, except those that await replacement themselves.
+    /// - The voters that are in sync form a majority.
+    ///
+    /// A voter is in sync if it is fetching, and has flushed both the committed records and those
+    /// that the old process acknowledged.
     fn may_replace(&self, now: Instant, id: NodeId) -> bool {
         let (State::Leader(leader), Some(identities)) = (&self.state, &self.identities) else {
             return false;
@@ -378,40 +400,59 @@ impl Raft {
         in_sync >= self.voters().majority()
     }
 
-    /// A replica that has lost its list of holders knows an emptied voter only by this: its vote
-    /// comes without a history id. An introduction alone proves nothing.
-    fn may_be_emptied(&self, id: NodeId, is_vote: bool) -> bool {
+    /// Returns whether the disk of voter `id` may have been wiped without this replica noticing.
+    ///
+    /// This is possible only if this replica has lost its table of which process acts as each
+    /// voter, and has not learned that voter's entry again.
+    ///
+    /// A vote that carries a history id (the id shared by all replicas of a log) rules out a wipe,
+    /// whereas the connection handshake proves nothing. Votes from Kafka nodes and older releases
+    /// cannot carry that id, and are trusted without it.
+    fn may_be_wiped(&self, id: NodeId, is_vote: bool, stamp: Option<&Stamp>) -> bool {
         let identities = self.identities.as_ref();
         let is_unknown =
             identities.is_some_and(|known| known.has_lost_holders && !known.held.contains_key(&id));
-        let lacks_id = |stamp: Stamp| !stamp.is_older && stamp.history.id == 0;
-        is_unknown && (!is_vote || self.history.incoming.is_some_and(lacks_id))
+        let lacks_id = |stamp: &Stamp| !stamp.is_older && stamp.history.id == 0;
+        is_unknown && (!is_vote || stamp.is_some_and(lacks_id))
     }
 
-    /// A log that began under an older release may lack the disks of the other voters. Its quorum
-    /// is not new, so a voter with an empty log was most likely emptied. A quorum of two is safe,
-    /// because each voter has all committed records.
-    fn is_vote_of_empty_log_unsafe(&self) -> bool {
-        self.history.incoming.is_some_and(|stamp| stamp.is_empty())
+    /// Returns whether to ignore a vote because the voter's log is empty.
+    ///
+    /// A node created by an older release may not know the other voters' disks. Its quorum is not
+    /// new, so an empty voter was probably wiped. A quorum of two is safe, because each voter has
+    /// all committed records.
+    fn is_vote_of_empty_log_unsafe(&self, stamp: Option<&Stamp>) -> bool {
+        stamp.is_some_and(|stamp| stamp.is_empty())
             && self.began_under_older_release()
             && self.voters().len() > 2
     }
 
-    /// The directory of a fixed voter that has run this release. A Vote request names it, so that
-    /// another directory refuses by itself: the first release does not say which one it has.
+    /// Returns the node id and known directory id to put in a Vote request to the statically
+    /// configured voter `id`.
+    ///
+    /// A process with a different directory then rejects the request itself. This matters because
+    /// Quorate's first release does not report its directory.
+    ///
+    /// Returns `None` if:
+    ///
+    /// - The voter is not known to have run this release.
+    /// - There are fewer than three voters, or the log defines the voters.
+    /// - This replica is waiting to create a new quorum together with all configured voters.
     pub(crate) fn held_key(&self, id: NodeId) -> Option<ReplicaKey> {
         let Holder {
             directory_id,
             start,
             ..
         } = self.identities.as_ref()?.held.get(&id)?.holder;
-        let is_fixed =
-            !self.has_voters_in_log() && self.voters().len() > 2 && !self.founds_with_all();
+        let is_fixed = !self.has_voters_in_log()
+            && self.voters().len() > 2
+            && !self.awaits_unanimous_bootstrap();
         let is_named = is_fixed && names_disk(start) && !self.is_mutant(Mutant::StrayHeard);
         is_named.then_some(ReplicaKey { id, directory_id })
     }
 
-    /// Whether the process at the address of `voter` has another directory than the log names.
+    /// Returns whether the process at the address of `voter` has a different directory id than the
+    /// log lists.
     pub(crate) fn is_other_directory_at(&self, voter: NodeId) -> bool {
         let identities = self
             .identities
@@ -423,12 +464,14 @@ impl Raft {
         })
     }
 
-    /// Whether the process that responded for `from` may be believed.
+    /// Returns whether the process that sent a response passes the identity checks, and records a
+    /// refusal otherwise.
     pub(crate) fn is_trusted(
         &mut self,
         now: Instant,
         from: NodeId,
         response: &Response,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) -> bool {
         let identities = self.identities.as_ref();
@@ -438,17 +481,18 @@ impl Raft {
             Response::BeginQuorumEpoch(response) => response.error.is_none(),
             _ => false,
         };
-        // Only support for a leader, or another list, needs a look at the process.
+        // An identity check is needed only for a response that supports a leader or rejects the
+        // voter key, and for a differing voter list.
         let Some((responding, has_other_voters)) =
             responding.filter(|(_, has_other_voters)| is_vote || *has_other_voters)
         else {
             return true;
         };
         let (responding, has_other_voters) = (responding.clone(), *has_other_voters);
-        let reason = if has_other_voters && !self.is_from_logged_voters() {
+        let reason = if has_other_voters && !stamp.is_some_and(|stamp| stamp.names_voters) {
             Some(RefusalReason::OtherVoters)
         } else if is_vote {
-            self.check_voter(now, from, &responding, true)
+            self.check_voter(now, from, &responding, true, stamp)
         } else {
             None
         };
@@ -458,27 +502,36 @@ impl Raft {
         reason.is_none()
     }
 
-    /// The process that is reached where the voter `from` is configured to be. That it is there
-    /// says more than what others heard of its starts; its vote counts with the right directory.
+    /// Checks the process that responds at the address of voter `from`, and returns the reason to
+    /// refuse its vote, if any.
+    ///
+    /// The directory has to match and must not have been wiped. With only two voters, a new
+    /// directory is accepted once the old one has been silent for long enough. Reaching the process
+    /// directly overrides the start id that other nodes have reported.
+    ///
+    /// A start id identifies one run of a process, and changes with each restart.
     pub(crate) fn check_voter(
         &mut self,
         now: Instant,
         from: NodeId,
         responding: &Introduction,
         is_vote: bool,
+        stamp: Option<&Stamp>,
     ) -> Option<RefusalReason> {
         let ReplicaKey { id, directory_id } = responding.replica;
-        // A Vote request names the directory, if the log does: another one refuses it by itself.
-        // And no directory holds an id before all voters have begun the quorum.
-        if id != from || self.voters().get(id).is_none() || self.founds_with_all() {
+        // If the log lists the directory, so does the Vote request, and a different directory
+        // rejects it. During a unanimous bootstrap, no directory holds an id yet.
+        if id != from || self.voters().get(id).is_none() || self.awaits_unanimous_bootstrap() {
             return None;
         }
-        if self.may_be_emptied(id, is_vote) || is_vote && self.is_vote_of_empty_log_unsafe() {
+        if self.may_be_wiped(id, is_vote, stamp)
+            || is_vote && self.is_vote_of_empty_log_unsafe(stamp)
+        {
             return is_vote.then_some(RefusalReason::OtherDirectory);
         }
         let is_voter = self.voters().contains(responding.replica);
-        let is_emptied = is_voter && self.is_emptied(responding.replica, responding.start);
-        if self.has_voters_in_log() && !is_emptied {
+        let is_wiped = is_voter && self.is_wiped(responding.replica, responding.start);
+        if self.has_voters_in_log() && !is_wiped {
             let are_voters = is_voter && self.is_voter();
             if let Some(identities) = self.identities.as_mut().filter(|_| are_voters) {
                 let known = identities.held.get(&id).map(|held| held.holder.start);
@@ -496,8 +549,8 @@ impl Raft {
             return None;
         }
         match identities.held.get(&id) {
-            Some(held) if held.holder.directory_id != directory_id || is_emptied => {
-                // Of two voters this one is all that are left, and in sync with itself.
+            Some(held) if held.holder.directory_id != directory_id || is_wiped => {
+                // With two voters, this replica is the only one left, and is trivially in sync.
                 let is_lost = is_pair && now.ms_since(held.seen_at) >= replacement_ms;
                 if !is_lost {
                     return (is_vote && !is_mutant).then_some(RefusalReason::OtherDirectory);
@@ -511,8 +564,8 @@ impl Raft {
         None
     }
 
-    /// Takes over what the leader knows of the processes behind the voter ids. Whether all of it is
-    /// stored.
+    /// Adopts the leader's table of which process acts as each voter. Returns whether the resulting
+    /// local table is already durable.
     pub(crate) fn learn_holders(&mut self, now: Instant, holders: &[Holder]) -> bool {
         let Some(identities) = &mut self.identities else {
             return true;
@@ -527,8 +580,9 @@ impl Raft {
         identities.stored >= identities.version
     }
 
-    /// The processes behind all voter ids, as a leader tells them to the other voters.
-    pub(crate) fn told_holders(&self) -> Vec<Holder> {
+    /// Returns the table of which process acts as each voter, as the leader sends it to the other
+    /// voters. It includes the leader's own entry.
+    pub(crate) fn announced_holders(&self) -> Vec<Holder> {
         let own = self.introduction().map(|own| Holder {
             id: own.replica.id,
             directory_id: own.replica.directory_id,
@@ -537,32 +591,35 @@ impl Raft {
         own.into_iter().chain(self.holders()).collect()
     }
 
-    /// A voter is sent the holders of `version`.
-    pub(crate) fn on_telling(&mut self, voter: NodeId, version: u64) {
+    /// Records that the leader is sending `voter` the given version of its table of which process
+    /// acts as each voter.
+    pub(crate) fn on_holders_sent(&mut self, voter: NodeId, version: u64) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.voters.get_mut(&voter)
         {
-            progress.telling = version;
+            progress.sent_holders_version = version;
         }
     }
 
-    /// A leader that this replica follows gave a sign of life: what it said of the others holds. It
-    /// says that to voters only.
-    pub(crate) fn on_vouched(&mut self, now: Instant) {
+    /// Records contact with the leader, which confirms that the local table of which process acts
+    /// as each voter is up to date. Does nothing on an observer, because only voters receive that
+    /// table.
+    pub(crate) fn on_holders_confirmed(&mut self, now: Instant) {
         let is_voter = self.is_voter();
         if let Some(identities) = self.identities.as_mut().filter(|_| is_voter) {
-            identities.vouched_at = Some(now);
+            identities.confirmed_at = Some(now);
         }
     }
 
-    /// A large response is arriving at a voter: the process that asked for it lives.
+    /// Marks voter `id` as alive because it is receiving a large response.
     pub(crate) fn on_voter_receives(&mut self, now: Instant, id: NodeId) {
         if let Some(identities) = &mut self.identities {
             identities.on_seen(id, now, None);
         }
     }
 
-    /// The silence of others counts from the start of this leadership on.
+    /// Records when, and with which last log epoch, this replica became leader. The silence of
+    /// other voters is measured from this time.
     pub(crate) fn on_leads(&mut self, now: Instant) {
         self.history.elected_after = self.log.last_epoch();
         if self.voters().len() > 1 {
@@ -573,7 +630,7 @@ impl Raft {
         }
     }
 
-    /// The connection of a voter's Fetch closed.
+    /// Records that the connection on which voter `id` fetched has closed.
     pub(crate) fn on_voter_left(&mut self, id: NodeId) {
         if let Some(identities) = &mut self.identities {
             let latest = identities.latest;
@@ -583,22 +640,25 @@ impl Raft {
         }
     }
 
-    /// Whether the process that asks may have the vote that this replica gave in its epoch to a
-    /// process with the same id and directory: only if it is the same start.
-    pub(crate) fn has_vote_of_start(&self) -> bool {
+    /// Returns whether this epoch's vote may be granted again to the requesting process.
+    ///
+    /// `sender_start` identifies the current run of that process, or is 0 if it sent no such id. A
+    /// non-zero id must match the run that received the vote, so that two copies of a data
+    /// directory cannot share one vote.
+    pub(crate) fn has_vote_of_start(&self, sender_start: u64) -> bool {
         let Some(identities) = &self.identities else {
             return true;
         };
-        identities.asking == 0
-            || identities.voted == Some((self.epoch(), identities.asking))
+        sender_start == 0
+            || identities.voted == Some((self.epoch(), sender_start))
             || self.is_mutant(Mutant::CopyHeard)
     }
 
-    /// The vote of this epoch goes to the process that asks.
-    pub(crate) fn on_voted(&mut self) {
+    /// Records which process received this epoch's vote.
+    pub(crate) fn on_voted(&mut self, sender_start: u64) {
         let epoch = self.epoch();
         if let Some(identities) = &mut self.identities {
-            identities.voted = Some((epoch, identities.asking));
+            identities.voted = Some((epoch, sender_start));
         }
     }
 }

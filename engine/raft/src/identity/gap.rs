@@ -1,20 +1,21 @@
-//! How the voters of a restore agree on the gap after their backup.
+//! Lets restored voters agree on the offset gap that follows their backup.
 //!
-//! They are formatted at different times, perhaps long before their start. So no format takes it.
-//! Their logs begin right after the backup, with an *open* gap, and they hold an election like any
-//! other. Its candidates take their epochs from their clocks (`gap_clock`). Once a majority has a
-//! record of its leader, the first record of the log can never change. Its epoch is *agreed*, and
-//! names the offset at which the log goes on.
+//! A restored log skips ahead, so that offsets lost with the old quorum are never reused. The gap
+//! depends on the current time. It cannot be chosen when formatting, because voters are formatted
+//! at different times, perhaps long before they start. Instead it goes through three states:
 //!
-//! Each voter then stores that epoch, has its snapshot copied to the new end, and drops its log.
-//! The gap is *settled*, and the quorum begins as after a restore with an explicit gap.
+//! 1. *Open*: the logs start right after the backup. The voters hold a normal election, except that
+//!    candidates derive their epochs from their clocks (`gap_clock`).
+//! 2. *Agreed*: a majority has a record of the leader, so the first record of the log can no longer
+//!    change. Its epoch determines the offset at which the log continues. Each voter persists that
+//!    epoch, copies its snapshot to the new offset and drops its log.
+//! 3. *Settled*: the quorum starts as it would after a restore with an explicit gap.
 //!
-//! Voters whose clocks differ by more than 10 s do not hear each other. So the clocks of a
-//! majority count.
+//! Voters whose clocks differ by more than 10 s ignore each other, so a majority's clocks decide.
 //!
-//! Nothing is committed before that, and no client appends. A replica hears only those that are as
-//! far as itself. But one with an open gap takes the agreed epoch from any stamp of its backup,
-//! unless it is the only voter.
+//! Nothing is committed and no client appends until the gap is settled. A replica ignores peers in
+//! a different state. However, a replica with an open gap adopts the agreed epoch from any peer
+//! restored from the same backup, unless it is the only voter.
 
 use crate::identity::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
 use crate::identity::stamp::Stamp;
@@ -32,33 +33,47 @@ const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than 10 
 
 const CLOCK_TOLERANCE_S: u64 = 10;
 
-/// How far a replica has come with the gap after its backup.
+/// A restored replica's progress in choosing the offset gap that follows its backup.
+///
+/// The offset gap is the range of offsets that a log skips after it is restored from a backup, so
+/// that the offsets of lost records are never reused.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Gap {
-    /// The log begins after the gap, or there is none.
+    /// The normal state. Either the log was not restored from a backup, or it has already skipped
+    /// ahead so that the offsets of records lost in the restore are never reused.
     #[default]
     Settled,
-    /// The log begins right after the backup.
+    /// The offset gap has not been chosen yet, and the log starts right after the backup.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     Open,
-    /// The epoch of the origin names the end of the gap. The log does not begin there yet.
+    /// The voters have agreed on the offset gap, but the log has not been moved past it yet.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     Agreed,
 }
 
 impl Raft {
-    /// How far this replica has come with the gap after its backup.
+    /// Returns this replica's progress in choosing the offset gap after a restore.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     #[doc(hidden)]
     #[must_use]
     pub fn gap(&self) -> Gap {
         self.history.current.gap
     }
 
-    /// Says the time of day, in ms since 1970. Call it at the start, and before each tick.
+    /// Sets the wall-clock time, in ms since the Unix epoch. Call this at startup and before each
+    /// tick.
     #[doc(hidden)]
     pub fn know_wall_clock(&mut self, now: Instant, wall_ms: i64) {
         let is_first = self.history.wall_clock.replace((now, wall_ms)).is_none();
         if is_first && self.is_only_voter() && !self.listens_first() {
-            self.stand_soon(now, 0);
+            self.schedule_election(now, 0);
         }
     }
 
@@ -67,14 +82,22 @@ impl Raft {
         Some(wall_ms.saturating_add_unsigned(now.ms_since(at)))
     }
 
-    /// The time of day for the stamp, in seconds since 1970; 0 unless the gap is open.
+    /// Returns the Unix time in seconds to send to peers while the offset gap is being chosen, and
+    /// 0 otherwise.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     pub(crate) fn stamped_clock_s(&self) -> i64 {
         let clock = self.history.wall_clock.filter(|_| self.gap() == Gap::Open);
         clock.map_or(0, |(_, wall_ms)| wall_ms / 1_000)
     }
 
-    /// Whether the gap lets this replica stand for election.
-    pub(crate) fn may_stand_by_gap(&self) -> bool {
+    /// Returns whether the state of the offset gap after a restore allows this replica to start an
+    /// election.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
+    pub(crate) fn gap_allows_campaign(&self) -> bool {
         let knows_clock = self.history.wall_clock.is_some();
         let first = self.history.origin_epoch();
         match self.gap() {
@@ -84,8 +107,8 @@ impl Raft {
         }
     }
 
-    /// The epoch of a new candidacy, if there may be one.
-    pub(crate) fn epoch_to_stand_in(&self, now: Instant, out: &mut Outputs) -> Option<Epoch> {
+    /// Returns the epoch for a new candidacy, or `None` if no epoch is available.
+    pub(crate) fn candidate_epoch(&self, now: Instant, out: &mut Outputs) -> Option<Epoch> {
         let next = self.next_epoch()?;
         if self.gap() != Gap::Open {
             return Some(next);
@@ -103,26 +126,30 @@ impl Raft {
         epoch
     }
 
-    /// The time until the second is over in which a restored log begins. No voter stands or votes
-    /// before that, so one wrong clock cannot shorten it.
+    /// Returns how many ms a replica restored from a backup must wait before its first election.
+    ///
+    /// The log's new start offset is derived from a wall-clock second, and that second must be over
+    /// first. Every voter enforces the wait, so one wrong clock cannot shorten it.
     pub(crate) fn ms_until_first_election(&self, now: Instant) -> u64 {
         let is_first = self.gap() == Gap::Settled && self.is_at_origin();
         let wall_ms = self.wall_ms(now).filter(|_| is_first);
         wall_ms.map_or(0, |ms| ms_until_after(self.history.origin_epoch(), ms))
     }
 
-    /// Puts the own candidacy off by that time.
+    /// Postpones the first election after a restore until the wall clock has passed the second from
+    /// which the log's start offset was derived. Returns whether the election was postponed.
     pub(crate) fn waits_for_clock(&mut self, now: Instant) -> bool {
         let wait_ms = self.ms_until_first_election(now);
         let waits = wait_ms > 0;
         if waits {
-            self.stand_soon(now, wait_ms);
+            self.schedule_election(now, wait_ms);
         }
         waits
     }
 
-    /// Has an unattached voter stand after this time, and a random one if there are others.
-    fn stand_soon(&mut self, now: Instant, wait_ms: u64) {
+    /// Schedules an unattached voter's election after `wait_ms`, plus jitter if there are other
+    /// voters.
+    fn schedule_election(&mut self, now: Instant, wait_ms: u64) {
         let spread_ms = u64::from(!self.is_only_voter()) * self.config.election_timeout_ms / 2;
         let at = now.plus_ms(wait_ms + self.rng.below(spread_ms + 1));
         if let State::Unattached(state) = &mut self.state {
@@ -130,7 +157,8 @@ impl Raft {
         }
     }
 
-    /// A majority has a record of this leader, whose gap is open.
+    /// Finalizes the offset at which a log restored from a backup continues. Called once a majority
+    /// has flushed a record of this leader.
     pub(crate) fn on_first_record_safe(&mut self) {
         let origin = self.history.origin_epoch();
         let mut epochs = self.log.epochs().iter().map(|start| start.epoch);
@@ -144,9 +172,13 @@ impl Raft {
         (history.gap, history.origin_epoch) = (Gap::Agreed, epoch);
     }
 
-    /// Takes what a stamp of this history says about the gap. Whether its message is heard.
+    /// Returns whether to accept a peer's message, given how far each side is in choosing the
+    /// offset gap. May adopt a gap that the peer has already agreed on.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     #[inline]
-    pub(crate) fn is_as_far_as(
+    pub(crate) fn check_peer_gap(
         &mut self,
         from: NodeId,
         stamp: Option<Stamp>,
@@ -154,13 +186,13 @@ impl Raft {
     ) -> bool {
         let other = stamp.map_or(Gap::Settled, |stamp| stamp.gap);
         match (self.gap(), stamp) {
-            (Gap::Open, Some(stamp)) => self.hears_with_open_gap(from, &stamp, out),
+            (Gap::Open, Some(stamp)) => self.check_peer_with_open_gap(from, &stamp, out),
             (own, _) => own == Gap::Settled && other == Gap::Settled,
         }
     }
 
     #[cold]
-    fn hears_with_open_gap(&mut self, from: NodeId, stamp: &Stamp, out: &mut Outputs) -> bool {
+    fn check_peer_with_open_gap(&mut self, from: NodeId, stamp: &Stamp, out: &mut Outputs) -> bool {
         if stamp.gap == Gap::Open {
             let agrees = stamp.clock_s.abs_diff(self.stamped_clock_s()) <= CLOCK_TOLERANCE_S
                 || self.is_mutant(Mutant::GapOfAnyClock);
@@ -180,7 +212,11 @@ impl Raft {
         false
     }
 
-    /// Leaves the election of an agreed gap, and takes part again when the log begins after it.
+    /// Suspends elections once the offset gap is agreed, and resumes them when the log starts after
+    /// the gap.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     #[inline(never)]
     pub(crate) fn follow_gap(&mut self, now: Instant, out: &mut Outputs) {
         let first = self.history.origin_epoch();
@@ -194,12 +230,14 @@ impl Raft {
         }
         if self.log.start_position().epoch >= first && !self.log.is_truncating() {
             self.history.current.gap = Gap::Settled;
-            // A node that listens for an older quorum has done so before the first election.
-            self.stand_soon(now, 0);
+            // Any listening for an existing quorum was already done before the first election.
+            self.schedule_election(now, 0);
         }
     }
 
-    /// The end to which the snapshot of the backup is to be copied now.
+    /// Returns the offset and epoch at which the voters have agreed to continue a log restored from
+    /// a backup. The caller must now copy the backup's snapshot to that position. Returns `None` if
+    /// no copy is due.
     #[doc(hidden)]
     #[must_use]
     pub fn agreed_start(&self) -> Option<OffsetAndEpoch> {
@@ -212,11 +250,11 @@ impl Raft {
         start_of_epoch(first).filter(|_| is_due && !self.has_storage_failed)
     }
 
-    /// The snapshot of [`Raft::agreed_start`] is on the disk. `voters`: what it says of them. Call
-    /// [`Raft::know_snapshots`] first.
+    /// Reports that the snapshot requested by [`Raft::agreed_start`] is durable. `voters` is the
+    /// snapshot's voter set. Call [`Raft::know_snapshots`] first.
     ///
     /// # Panics
-    /// If it is another snapshot.
+    /// Panics if `id` is not the requested snapshot.
     #[doc(hidden)]
     pub fn on_gap_copied(
         &mut self,
@@ -238,8 +276,9 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// Whether this voter has only a backup, on which a quorum has begun without it. It may have
-    /// been a part of that quorum, and have lost its records since.
+    /// Returns whether this replica's log holds only a restored backup, although a quorum has
+    /// already started from that backup. The replica may then be a former member that lost its
+    /// records. Always `false` for a sole voter.
     pub(crate) fn is_behind_restored_quorum(&self) -> bool {
         let first = self.history.origin_epoch();
         first > Epoch(0) && self.is_at_origin() && self.history().id != 0 && !self.is_only_voter()

@@ -1,42 +1,58 @@
-//! The numbers with which a log goes on after a restore or a recovery.
+//! Derives from the wall clock the offset and epoch at which a log continues after a restore or
+//! recovery.
 //!
-//! Each second has one epoch and four million offsets. A log begins with those of the present
-//! second, and takes records only after it. No quorum commits four million records a second, so a
-//! later restore begins after all offsets of an earlier one, without knowing it.
+//! Each second maps to one epoch and four million offsets. A log starts at the values of the
+//! current second, and accepts records only after that second. No quorum commits four million
+//! records per second, so a later restore starts beyond all offsets of an earlier one without
+//! knowing about it.
 //!
-//! The numbers are stored, so they are the same in each release. All offsets stay below 2^53, which
-//! JSON and JavaScript hold exactly.
+//! The values are persisted, so the mapping must never change. All offsets stay below 2^53, which
+//! JSON and JavaScript represent exactly.
 
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The start of 2026, in seconds since 1970.
 const FIRST_SECOND: i64 = 1_767_225_600;
 
-/// The epoch of that second. Explicit gaps stay below it.
+/// The epoch at which a log starts if it is restored at the start of 2026. Each later second adds
+/// one. Restores with an explicit `--offset-gap` use lower epochs.
 const FIRST_EPOCH: i64 = 100_000_000;
 
-/// The epoch of a second in 2079. The 347 million after it are for elections.
+/// The last clock-derived epoch, reached in 2079. The remaining 347 million epochs are reserved for
+/// elections.
+///
+/// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
+/// with one epoch per second.
 const LAST_EPOCH: i64 = 1_800_000_000;
 
-/// The first offset of that second: twice the largest explicit gap.
+/// The offset at which a log starts if it is restored at the start of 2026. This is twice the
+/// largest allowed `--offset-gap`.
 const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
 
 const OFFSETS_PER_SECOND: i64 = 4_000_000;
 
-/// A backup may be so many seconds ahead of a clock that is right.
+/// The number of seconds by which the time implied by a backup's last epoch and offset may be ahead
+/// of the wall clock before the clock is considered wrong.
 const LEAD_MAX: i64 = 10;
 
-/// Epochs that are left out if the clock is behind the backup. Their offsets are a trillion.
-const BLIND_EPOCHS: i64 = 250_000;
+/// The number of epochs that a restore skips if the wall clock is behind the time implied by the
+/// backup's last epoch and offset. This equals a trillion offsets.
+const FALLBACK_EPOCHS: i64 = 250_000;
 
-/// The clock adds up to so many then. So a second restore still passes the first one, mostly.
-const BLIND_PERIOD: i64 = 1_000_000;
+/// The bound on the extra epochs that a restore skips if the wall clock is behind the time implied
+/// by the backup. The extra number is the clock's seconds modulo this value, so that a second
+/// restore usually still starts after the first.
+const FALLBACK_PERIOD: i64 = 1_000_000;
 
 fn epoch_at(wall_ms: i64) -> i64 {
     FIRST_EPOCH + wall_ms.div_euclid(1_000) - FIRST_SECOND
 }
 
-/// The start of a log whose first epoch follows the clock. `None`: it is no such epoch.
+/// Returns the log start position for a clock-derived epoch, or `None` if the epoch is outside the
+/// clock-derived range.
+///
+/// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
+/// with one epoch per second.
 #[doc(hidden)]
 #[must_use]
 pub fn start_of_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
@@ -46,8 +62,8 @@ pub fn start_of_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
     is_of_clock.then_some(OffsetAndEpoch::new(Offset(offset), epoch))
 }
 
-/// Where a new log begins at this time of day, if the old one is known up to `end`.
-/// `None`: too few numbers are left.
+/// Returns the start position for a log restored at time `wall_ms` from a backup that ends at
+/// `end`. Returns `None` if the offsets or epochs are exhausted.
 #[doc(hidden)]
 #[must_use]
 pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoch> {
@@ -59,12 +75,16 @@ pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoc
     } else if clock + LEAD_MAX > used {
         used + 1
     } else {
-        used + BLIND_EPOCHS + wall_ms.div_euclid(1_000).rem_euclid(BLIND_PERIOD)
+        used + FALLBACK_EPOCHS + wall_ms.div_euclid(1_000).rem_euclid(FALLBACK_PERIOD)
     };
     start_of_epoch(Epoch(epoch.try_into().ok()?))
 }
 
-/// The time until the second of this first epoch is over. 0 if the clock is far behind it.
+/// Returns the time in ms until the wall-clock second that corresponds to `epoch` is over, or 0 if
+/// the clock is far behind that second.
+///
+/// After a restore from a backup, the log's first epoch and offset are derived from the wall clock,
+/// with one epoch per second.
 #[doc(hidden)]
 #[must_use]
 pub fn ms_until_after(epoch: Epoch, wall_ms: i64) -> u64 {

@@ -1,33 +1,34 @@
-//! The name that an operator gives a quorum. It keeps the empty nodes of one quorum out of
-//! another one, whose address is left in their list.
+//! The operator-assigned quorum name, which stops empty nodes from joining the wrong quorum through
+//! a stale address.
 //!
-//! The first leader stores its configured name, and each follower takes that of its leader. A
-//! quorum without a stored name takes one when all its voters have it in their configurations. The
-//! stored name counts from then on. Older releases say no name, and nobody checks them.
+//! The first leader stores its configured name, and followers adopt their leader's name. An unnamed
+//! quorum takes a name once all its voters are configured with it. From then on, the stored name
+//! takes precedence. Older releases send no name and are not checked.
 
-use crate::identity::founding::Founding;
 use crate::identity::stamp::Stamp;
 use crate::mutant::Mutant;
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 
-/// Stands for the configuration of a node that has no name.
+/// The placeholder hash for a node with no configured quorum name.
 const UNNAMED: u64 = 1;
 
-/// The names in a stamp, as hashes. Both are 0 for an older release.
+/// The hashes of the quorum names that a node sends to its peers. Both are 0 for an older release.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Names {
-    /// The name of its quorum; 0 if that has stored none.
+    /// The hash of the persisted quorum name, or 0 if there is none.
     pub stored: u64,
-    /// The name in its configuration.
+    /// The hash of the quorum name in the node's configuration.
     pub configured: u64,
-    /// It is no settled member of a quorum yet, and it has a name or is listed as a first voter.
+    /// Whether the node has yet to join a quorum, so that its configured quorum name must match its
+    /// peers' name. Set only if the node has a configured name or is listed as an initial voter.
     pub is_new: bool,
 }
 
 impl Names {
-    /// Whether two nodes surely belong to different quorums.
+    /// Returns whether the names prove that two nodes belong to different quorums. Different names
+    /// count only if both are persisted, or if one of the nodes has yet to join a quorum.
     pub(crate) fn contradict(self, other: Self) -> bool {
         let [own, its] = [self, other].map(|names| match names.stored {
             0 => names.configured,
@@ -38,7 +39,8 @@ impl Names {
     }
 }
 
-/// FNV-1a. It is stored, so it is the same in each release.
+/// Returns the FNV-1a hash of a quorum name. The hash is persisted, so it must not change between
+/// releases.
 #[doc(hidden)]
 #[must_use]
 pub fn hash_of_name(name: &str) -> u64 {
@@ -54,19 +56,19 @@ impl Raft {
             return Names::default();
         }
         let is_listed = self.config.voters.get(self.local_id()).is_some();
-        // A leader may count a node, and give it records, before it has stored the id and the name.
-        let lacks_history = self.founders.rule != Founding::Ordered
+        // A leader may admit a node and send it records before the id and the name are stored.
+        let lacks_history = self.bootstrap.is_self_formatting()
             && self.history().id == 0
             && !self.began_under_older_release();
         Names {
             stored: self.history.current.name,
-            configured: self.founders.name.unwrap_or(UNNAMED),
-            is_new: (self.is_newcomer() || lacks_history)
-                && (is_listed || self.founders.name.is_some()),
+            configured: self.bootstrap.name.unwrap_or(UNNAMED),
+            is_new: (self.is_unadmitted() || lacks_history)
+                && (is_listed || self.bootstrap.name.is_some()),
         }
     }
 
-    /// Whether the sender of a message with this stamp belongs to a quorum with another name.
+    /// Returns whether the sender of a message belongs to a quorum with a different name.
     #[inline]
     pub(crate) fn has_other_name(&self, stamp: Option<Stamp>) -> bool {
         stamp.is_some_and(|stamp| self.names().contradict(stamp.names))
@@ -74,11 +76,16 @@ impl Raft {
             && self.older_release().is_none()
     }
 
-    /// A leader without a stored name takes one as soon as it may.
+    /// Chooses the quorum name to persist, if this replica is the leader and has not stored one
+    /// yet.
+    ///
+    /// A name that another voter has stored takes precedence. Otherwise the leader uses its
+    /// configured name after its first commit, provided that it created the quorum or that all
+    /// voters are configured with that name.
     #[inline]
     pub(crate) fn maybe_store_name(&mut self) {
         let (State::Leader(leader), Some(own), 0) =
-            (&self.state, self.founders.name, self.history.current.name)
+            (&self.state, self.bootstrap.name, self.history.current.name)
         else {
             return;
         };
@@ -87,7 +94,7 @@ impl Raft {
         if let Some(known) = voters.clone().find(|names| names.stored != 0) {
             self.history.current.name = known.stored;
         } else if leader.high_watermark.is_some()
-            && (self.history.has_founded() || voters.all(|names| names.configured == own))
+            && (self.history.has_started_history() || voters.all(|names| names.configured == own))
         {
             self.history.current.name = own;
         }

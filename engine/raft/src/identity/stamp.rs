@@ -1,9 +1,10 @@
-//! The stamp on each message between replicas: the history of the sender's log, and the formats
-//! that the sender reads.
+//! The *stamp*: metadata on every message between replicas that identifies the sender's log and the
+//! formats that it reads.
 //!
-//! Every message passes here before any other rule sees it. A message of another history changes
-//! nothing, not even the epoch. `history` says how a log gets its id, `formats` how the voters
-//! switch to a new format. Nothing here is active before [`Raft::know_history`].
+//! Every message passes through this module before any Raft rule sees it. A message from a
+//! different history is rejected without even changing the epoch. See `history` for how a log gets
+//! its id, and `formats` for how voters switch to a new log version. The checks are inactive until
+//! [`Raft::know_history`] is called.
 
 use crate::config::RequestFailure;
 use crate::identity::gap::Gap;
@@ -18,61 +19,80 @@ use crate::raft::{Raft, State};
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset};
 use alloc::vec::Vec;
 
-/// Rejected processes that are remembered.
+/// The maximum number of rejected processes that are remembered.
 const REJECTED_MAX: usize = 16;
 
-/// An only voter leads again after so many fetch timeouts without a call of another history.
+/// The number of fetch timeouts that a sole voter waits before leading again after voters of a
+/// different quorum contacted it.
 const YIELD_FETCH_TIMEOUTS: u64 = 5;
 
-/// The facts that a Quorate node adds to each request and response. Kafka's nodes add none.
+/// Metadata about the sender that a Quorate node attaches to each request and response. Kafka nodes
+/// send none.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// The history of its log.
+    /// The identifier that all replicas of the sender's log share, and that no unrelated log has.
     pub history: HistoryId,
-    /// It begins a new history, whose id it cannot name yet.
+    /// Whether the sender is starting the log of a new quorum, and cannot announce that log's id
+    /// yet.
     pub is_founding: bool,
-    /// The batch at offset 0, if its log has it.
+    /// The batch at offset 0, if the sender's log contains it.
     pub first_batch: Option<FirstBatch>,
-    /// These points also tell its history from that of a log without an id.
+    /// Log positions that help to detect unrelated logs when one side has no history id.
+    ///
+    /// The history id is a random id that all replicas of one log share, and that tells it apart
+    /// from unrelated logs.
     pub landmarks: Landmarks,
-    /// Its release knows no histories and no gate for formats.
+    /// Whether the sender runs an older release that neither identifies its log nor negotiates the
+    /// log format version.
     pub is_older: bool,
-    /// The highest log version that it reads.
+    /// The highest log format version that the sender can read.
     pub readable_version: u8,
-    /// The log version that its directory has, durably.
+    /// The log format version persisted in the sender's data directory.
     pub stored_version: u8,
-    /// The log version that it wants all voters to store, if it leads.
+    /// The log format version that the sender, as leader, asks all voters to persist.
     pub wanted_version: u8,
-    /// Its node does not let it lead.
+    /// Whether the sender is currently not allowed to become leader.
     pub is_locked: bool,
-    /// Its log names the voters.
+    /// Whether the sender's voter set comes from its log instead of its configuration.
     pub names_voters: bool,
-    /// The checksum of the voters with which it waits to begin a quorum; else 0.
+    /// The checksum of the sender's configured voter list while the sender waits to create a new
+    /// quorum with all of those voters. 0 at any other time.
     pub founding_list: u32,
-    /// The name of its quorum.
+    /// The sender's stored and configured quorum names.
     pub names: Names,
-    /// How far it has come with the gap after its backup.
+    /// The sender's progress in choosing the offset gap after a restore.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     pub gap: Gap,
-    /// Its time of day in seconds since 1970, while that gap is open; else 0.
+    /// The sender's Unix time in seconds while the offset gap after a restore is being chosen, and
+    /// 0 otherwise.
+    ///
+    /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
+    /// so that the offsets of lost records are never reused.
     pub clock_s: i64,
 }
 
-/// The first batch of a log. It holds the time of the first election, so it tells histories apart
-/// that have no id yet.
+/// A fingerprint of a log's first batch. The batch contains the time of the first election, so it
+/// distinguishes logs that have no history id yet.
+///
+/// The history id is a random id that all replicas of one log share, and that tells it apart from
+/// unrelated logs.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FirstBatch {
-    /// Its epoch.
+    /// The leader epoch of the batch.
     pub epoch: Epoch,
-    /// Its checksum.
+    /// The checksum of the batch.
     pub crc: u32,
-    /// Its replica knows that it is committed.
+    /// Whether the replica knows that the batch is committed.
     pub is_committed: bool,
 }
 
 impl FirstBatch {
-    /// In one history, two first batches differ only if one of them has lost to a later epoch.
+    /// Returns whether two first batches prove that their logs are unrelated. In related logs they
+    /// differ only if an uncommitted one was superseded in a later epoch.
     fn contradicts(self, other: Self) -> bool {
         match self.epoch == other.epoch {
             true => self.crc != other.crc,
@@ -81,23 +101,29 @@ impl FirstBatch {
     }
 }
 
-/// Points of a log that no log of the same history lies on the wrong side of. A log with a known
-/// history names the first two, and any other log the last two.
+/// Log positions that can prove two logs unrelated when only one has a history id.
+///
+/// The history id is a random id that all replicas of one log share, and that tells it apart from
+/// unrelated logs.
+///
+/// A log whose id or originating backup is known sets `origin_epoch` and `alone_since`. Any other
+/// log sets `last_epoch` and `several_since`.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Landmarks {
-    /// The epoch in which a restore or a recovery began the history.
+    /// The epoch at which the log started after a restore from a backup or a recovery.
     pub origin_epoch: Option<Epoch>,
-    /// The offset of the record since which the replica is the only voter.
+    /// The offset of the record that made the replica the only voter.
     pub alone_since: Option<Offset>,
-    /// The epoch of its last record.
+    /// The epoch of the last record in the log.
     pub last_epoch: Option<Epoch>,
-    /// The offset of its last committed record of voters, if that names several.
+    /// The offset of the last committed voters record, if it lists more than one voter.
     pub several_since: Option<Offset>,
 }
 
 impl Landmarks {
-    /// No log of a history ends before its origin. And an only voter has all committed records.
+    /// Returns whether `other` must belong to an unrelated log. A related log cannot end before the
+    /// restore point, or have a committed voter change that the sole voter lacks.
     fn exclude(self, other: Self) -> bool {
         let (epochs, offsets) = (
             self.origin_epoch.zip(other.last_epoch),
@@ -109,7 +135,8 @@ impl Landmarks {
 }
 
 impl Stamp {
-    /// Stands for a release that sends no stamps and reads log versions up to this one.
+    /// Creates placeholder metadata for a peer whose older release attaches none to its messages.
+    /// The peer reads log format versions up to `readable_version`.
     #[must_use]
     pub fn of_older_release(readable_version: u8) -> Self {
         Self {
@@ -119,13 +146,17 @@ impl Stamp {
         }
     }
 
-    /// Whether its log surely has no record and no history.
+    /// Returns whether the sender's log is known to have no records and no history id.
+    ///
+    /// The history id is a random id that all replicas of one log share, and that tells it apart
+    /// from unrelated logs.
     pub(crate) fn is_empty(&self) -> bool {
         let has_history = self.is_older || self.is_founding || self.history.is_known();
         !has_history && self.landmarks.last_epoch.is_none()
     }
 
-    /// Whether the two logs surely have different histories, or their quorums different names.
+    /// Returns whether the metadata of two nodes proves that they have unrelated logs or different
+    /// quorum names.
     #[must_use]
     pub fn contradicts(&self, other: &Self) -> bool {
         let (own, its) = (self.history, other.history);
@@ -151,47 +182,48 @@ impl Stamp {
     }
 }
 
-/// Why a process is not heard, whatever its node id and directory are.
+/// The reason why a process is rejected regardless of its node id and directory.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mismatch {
-    /// Its log has another history.
+    /// The process's log is unrelated to the local log, so the process belongs to another quorum.
     History {
-        /// This replica's history.
+        /// The identifier of the local log.
         own: HistoryId,
-        /// The history of the process.
+        /// The identifier of the rejected process's log.
         other: HistoryId,
     },
-    /// It leads, and lacks committed records that this replica has.
+    /// The process is a leader that lacks committed records which this replica has.
     LacksCommitted {
         /// This replica knows all records before this offset to be committed.
         committed: Offset,
     },
-    /// Its quorum has another name.
+    /// The process belongs to a quorum with a different name.
     Name,
-    /// Its release cannot read the log.
+    /// The process runs a release that is too old to read the log.
     Release {
-        /// The log version that the quorum uses.
+        /// The log format version that the quorum uses.
         needed: u8,
     },
 }
 
-/// A process that this replica does not hear.
+/// A process whose messages this replica rejects.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejected {
-    /// Its node id; below 0 if it is only known as a bootstrap server.
+    /// The node id of the process. Negative if it is only known as a bootstrap server.
     pub id: NodeId,
-    /// Its controller listener, if known.
+    /// The controller listener of the process, if known.
     pub endpoint: Option<Endpoint>,
-    /// Why.
+    /// The reason for the rejection.
     pub mismatch: Mismatch,
-    /// When it was rejected last.
+    /// The time of the latest rejection.
     pub at: Instant,
 }
 
 impl Raft {
-    /// The stamp for each message that leaves now; `None` before [`Raft::know_history`].
+    /// Returns the metadata to attach to outgoing messages, or `None` before [`Raft::know_history`]
+    /// is called.
     #[doc(hidden)]
     #[must_use]
     pub fn stamp(&self) -> Option<Stamp> {
@@ -200,26 +232,26 @@ impl Raft {
         }
         self.history.is_active().then(|| Stamp {
             history: self.history.announced(),
-            is_founding: self.is_founding(),
+            is_founding: self.is_starting_history(),
             first_batch: self.first_batch(),
             landmarks: self.landmarks(),
             is_older: false,
             readable_version: self.formats.readable,
             stored_version: self.formats.stored,
             wanted_version: self.wanted_version(),
-            is_locked: !self.may_lead,
+            is_locked: !self.eligibility.may_lead(),
             names_voters: self.has_voters_in_log(),
-            founding_list: self.founding_list(),
+            founding_list: self.bootstrap_list(),
             names: self.names(),
             gap: self.gap(),
             clock_s: self.stamped_clock_s(),
         })
     }
 
-    /// A request came in with `stamp`, from a process that may have introduced itself as `sender`.
-    /// It gets a response under `token`, at once or later.
+    /// Handles a request from a peer. The response is emitted with `token`, immediately or later.
     ///
-    /// Its cluster id, topic and partition have been checked; everything else is checked here.
+    /// The caller must have validated the cluster id, topic and partition. Everything else,
+    /// including `sender` and `stamp`, is validated here.
     #[doc(hidden)]
     pub fn on_stamped_request(
         &mut self,
@@ -252,24 +284,22 @@ impl Raft {
                 let origin = stamp.map_or(0, |stamp| stamp.history.origin);
                 self.yield_to_quorum_of(now, origin, out);
             }
-            // This response names no leader, so the sender does not join by it either.
+            // This response names no leader, so the sender cannot use it to join.
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
         }
         self.accept(id, endpoint);
-        if !self.is_as_far_as(id, stamp, out) {
+        if !self.check_peer_gap(id, stamp, out) {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
         }
-        self.history.incoming = stamp;
-        self.admit_request(now, token, sender, request, out);
-        self.history.incoming = None;
+        self.admit_request(now, token, sender, request, stamp.as_ref(), out);
     }
 
-    /// A response came with `stamp`. It is dropped unless `id` is outstanding to `from`.
+    /// Handles a response from a peer. It is dropped unless request `id` to `from` is outstanding.
     ///
-    /// `batches` are the whole, CRC-checked batches of a Fetch response, in order. `voters` are the
-    /// records in them that name the voters.
+    /// `batches` are the complete, CRC-checked batches of a Fetch response, in order. `voters` are
+    /// the voters records in those batches.
     #[doc(hidden)]
     pub fn on_stamped_response(
         &mut self,
@@ -288,10 +318,10 @@ impl Raft {
         self.on_peer_stamp(now, from, stamp);
         if let Some(mismatch) = self.other_history(stamp) {
             self.reject_peer(now, from, mismatch, out);
-            // For this quorum, nobody listens at that address.
+            // Treat a node of another quorum like a closed port.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
-        if !self.is_as_far_as(from, stamp, out) {
+        if !self.check_peer_gap(from, stamp, out) {
             return self.on_request_failed(now, from, id, RequestFailure::Disconnected, out);
         }
         let stored = stamp.map_or(0, |stamp| stamp.stored_version);
@@ -300,12 +330,18 @@ impl Raft {
             && vote.leader.leader_id.is_none()
             && self.is_other_directory_at(from)
         {
-            // It cannot vote, and its own elections must not end this one.
+            // That directory cannot vote, and its epoch must not disrupt this election.
             return self.on_request_failed(now, from, id, RequestFailure::Refused, out);
         }
-        self.history.incoming = stamp;
-        self.take_response(now, (from, id), response, batches, voters, out);
-        self.history.incoming = None;
+        self.take_response(
+            now,
+            (from, id),
+            response,
+            batches,
+            &voters,
+            stamp.as_ref(),
+            out,
+        );
     }
 
     pub(crate) fn take_response(
@@ -314,16 +350,15 @@ impl Raft {
         (from, id): (NodeId, RequestId),
         response: &Response,
         batches: &[BatchMeta],
-        voters: Vec<VotersRecord>,
+        voters: &[VotersRecord],
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
-        self.fetched_voters = voters;
-        self.dispatch_response(now, from, id, response, batches, out);
+        self.dispatch_response(now, from, id, response, batches, voters, stamp, out);
         self.settle(now, out);
-        self.fetched_voters.clear();
     }
 
-    /// Processes that this replica does not hear, the latest last.
+    /// Returns the processes whose messages this replica rejects, with the most recent last.
     #[doc(hidden)]
     #[must_use]
     pub fn rejected(&self) -> &[Rejected] {
@@ -339,15 +374,18 @@ impl Raft {
         })
     }
 
-    /// Voters of another history count this node among them. If it has just begun a history of its
-    /// own, somebody has most likely formatted their first voter again. It does not lead while
-    /// they call, so that their clients do not append to it.
+    /// Steps down if this node just created a single-voter quorum, but voters of a different quorum
+    /// treat it as a member.
     ///
-    /// `origin`: what their history began with. A restored node yields only to voters of its own
-    /// backup: those of the lost history must not stop it.
+    /// Most likely this node was their first voter and has been reformatted. It does not lead while
+    /// they keep contacting it, so that their clients do not append to the wrong log.
+    ///
+    /// `origin` identifies the backup from which their log started. A restored node steps down only
+    /// for voters restored from the same backup, because survivors of the original quorum must not
+    /// block the restore.
     #[doc(hidden)]
     pub fn yield_to_quorum_of(&mut self, now: Instant, origin: u64, out: &mut Outputs) {
-        if !self.is_lone_founder(origin) {
+        if !self.started_history_alone(origin) {
             return;
         }
         if let State::Leader(_) = self.state {
@@ -360,7 +398,7 @@ impl Raft {
         }
     }
 
-    /// Rejects the process that responds where `peer` is expected.
+    /// Records the process at the address of `peer` as rejected.
     pub(crate) fn reject_peer(
         &mut self,
         now: Instant,
@@ -404,11 +442,11 @@ impl Raft {
         self.conflict(what, Some(id), out);
     }
 
-    /// The process at this address may have been rejected before it was formatted or upgraded.
+    /// Clears an earlier rejection of a process, which may have been reformatted or upgraded since.
     fn accept(&mut self, id: NodeId, endpoint: Option<&Endpoint>) {
         self.rejected.retain(|known| {
             let is_elsewhere = known.endpoint.is_some() && known.endpoint.as_ref() != endpoint;
-            // Only its responses show what a leader lacks.
+            // Only a leader's responses show whether it lacks committed records.
             let is_leader = matches!(known.mismatch, Mismatch::LacksCommitted { .. });
             known.id != id || is_elsewhere || is_leader
         });

@@ -1,11 +1,12 @@
-//! Where the voters are reached. An address counts only once somebody has reached it.
+//! Tracks voter addresses, and verifies a new address before it is used.
 //!
-//! The log or the configuration lists an address for a voter, or only its id. A process also
-//! advertises an address. If the two differ, that is a claim: the voter may have moved, or its
-//! configuration may be wrong. A probe checks the claim (see `discovery`). Until then no request
-//! goes there, no leader announces the address, and no leader writes it into the log.
+//! The log or the configuration lists a voter with an address, or only by id. Each process also
+//! advertises an address. If the two differ, the advertised one is a *claim*: the voter may have
+//! moved, or may be misconfigured. A probe verifies the claim (see `discovery`). Until then, no
+//! other request is sent there, and no leader announces the address or writes it to the log.
 //!
-//! Without [`Raft::identify`] no process says who it is, so every address counts as it is told.
+//! Without [`Raft::identify`], processes cannot be identified, so addresses are accepted
+//! unverified.
 
 use crate::identity::Introduction;
 use crate::mutant::Mutant;
@@ -14,53 +15,58 @@ use crate::types::{Endpoint, Instant, NodeId, ReplicaKey, Voter, VoterSet};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Claims that are checked at once. Further ones wait until their processes say them again.
+/// The maximum number of advertised addresses being verified at once. Further ones are ignored
+/// until they are advertised again.
 const CLAIMS_MAX: usize = 64;
 
-/// Who responded at an address.
+/// The result of probing an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
-    /// No node of this quorum.
+    /// No node of this quorum responded.
     Nobody,
-    /// A node that does not introduce itself, such as Kafka's.
+    /// A node responded without identifying itself, as Kafka nodes do.
     Unnamed,
-    /// This replica, in this start.
+    /// A process responded and identified itself with this replica key and this id of its current
+    /// run.
     Process(ReplicaKey, u64),
 }
 
-/// An address that a process advertises, and that is not in use for it.
+/// A new address that a process advertises for itself, and that this replica does not use yet.
 #[derive(Debug)]
 struct Claim {
     replica: ReplicaKey,
-    /// 0 if the process did not say.
+    /// The id of the advertising process's current run, or 0 if unknown.
     start: u64,
     endpoint: Endpoint,
     heard_at: Instant,
-    /// Whether the last probe found the process there. `None`: no probe has ended.
+    /// Whether the last probe found the process at the advertised address. `None` until a probe
+    /// completes.
     is_reached: Option<bool>,
-    /// A probe found no other start of this replica at the address in use.
+    /// Whether a probe confirmed that no other process of this replica runs at the old address.
     is_alone: bool,
 }
 
-/// A voter that was reached elsewhere than it is listed.
+/// A verified voter address that differs from the one in the voter set.
 #[derive(Debug)]
 struct Move {
     replica: ReplicaKey,
-    /// A newer entry of the log ends the move.
+    /// The address that the voter set listed when the voter's new address was verified. The new
+    /// address is forgotten when the listed one changes.
     listed: Endpoint,
     endpoint: Endpoint,
 }
 
-/// What a replica knows of addresses beyond its log and its configuration.
+/// The voter addresses learned at runtime, in addition to those in the log and the configuration.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
     claims: Vec<Claim>,
-    /// All voters may move at once, and then no leader can write it.
+    /// The verified new addresses of voters. They apply before they are logged, because there is no
+    /// leader if all voters move at once.
     moves: BTreeMap<NodeId, Move>,
 }
 
 impl Raft {
-    /// Where voter `id` is reached, if that is known.
+    /// Returns the current address of voter `id`, if known.
     #[doc(hidden)]
     #[must_use]
     pub fn address_of(&self, id: NodeId) -> Option<&Endpoint> {
@@ -71,14 +77,14 @@ impl Raft {
         endpoint.is_known().then_some(endpoint)
     }
 
-    /// The voters, each with the address at which it is reached if that is known.
+    /// Returns the voter set with each voter's current address, where known.
     #[doc(hidden)]
     #[must_use]
     pub fn located_voters(&self) -> VoterSet {
         self.located(self.voters().voters().to_vec())
     }
 
-    /// Replicas that were not found at the addresses that they advertise.
+    /// Returns the replicas that could not be reached at their advertised addresses.
     #[doc(hidden)]
     pub fn unreached_addresses(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
         let claims = self.addresses.claims.iter();
@@ -86,7 +92,7 @@ impl Raft {
         failed.map(|claim| (claim.replica.id, &claim.endpoint))
     }
 
-    /// Gives these voters the addresses that are in use for them.
+    /// Builds a voter set from `voters`, replacing each endpoint with the address in use.
     pub(crate) fn located(&self, mut voters: Vec<Voter>) -> VoterSet {
         for voter in voters.iter_mut().filter(|_| self.checks_addresses()) {
             let in_use = match voter.key.id == self.local_id() {
@@ -104,8 +110,10 @@ impl Raft {
         self.identities.is_some() && !self.is_mutant(Mutant::UnreachedAddressCounts)
     }
 
-    /// The address that this replica announces as a leader. No election depends on that of an
-    /// only voter, and observers may reach it where it cannot reach itself.
+    /// Returns the address that this replica announces as leader.
+    ///
+    /// A sole voter skips verification, because no election depends on its address, and observers
+    /// may reach it where it cannot reach itself.
     pub(crate) fn own_address(&self) -> &Endpoint {
         match self.voters().len() > 1 {
             true => self.reached_own_address(),
@@ -113,24 +121,33 @@ impl Raft {
         }
     }
 
-    /// The address that this replica writes into the log. It stays there when voters are added.
+    /// Returns the local address to write to the log. It is verified even for a sole voter, because
+    /// it stays in the log when voters are added.
     fn reached_own_address(&self) -> &Endpoint {
         let in_use = self.address_of(self.local_id());
         let in_use = in_use.filter(|_| self.checks_addresses());
         in_use.unwrap_or(&self.config.local_endpoint)
     }
 
-    /// Where to fetch from a leader that is said to be at `told`. A leader that could not check its
-    /// new address announces the listed one, and this replica may know better.
-    pub(crate) fn address_of_leader(&self, id: NodeId, told: Option<Endpoint>) -> Option<Endpoint> {
+    /// Returns the address at which to fetch from leader `id`.
+    ///
+    /// `announced` is the leader's address according to a message, and is used if it differs from
+    /// the address in the voter set. Otherwise this returns the locally known address, which may be
+    /// newer: a leader that has moved keeps announcing its old address until it has verified the
+    /// new one.
+    pub(crate) fn address_of_leader(
+        &self,
+        id: NodeId,
+        announced: Option<Endpoint>,
+    ) -> Option<Endpoint> {
         let listed = self.voters().get(id).map(|voter| &voter.endpoint);
-        match told {
-            Some(told) if Some(&told) != listed => Some(told),
+        match announced {
+            Some(announced) if Some(&announced) != listed => Some(announced),
             _ => self.voter_endpoint(id),
         }
     }
 
-    /// A voter whose new address this leader must write into the log.
+    /// Returns a voter whose new address this leader must write to the log, if any.
     pub(crate) fn moved_voter(&self) -> Option<Voter> {
         let (State::Leader(leader), true) = (&self.state, self.has_voters_in_log()) else {
             return None;
@@ -151,7 +168,7 @@ impl Raft {
         Some(Voter { key, endpoint })
     }
 
-    /// Whether the log may have this address for this replica.
+    /// Returns whether the voter's endpoint is verified, and so may be written to the log.
     pub(crate) fn is_reached_at(&self, voter: &Voter) -> bool {
         if !self.checks_addresses() {
             return true;
@@ -166,7 +183,7 @@ impl Raft {
         })
     }
 
-    /// The same for a leader that is asked to write the address. If it may not yet, it checks it.
+    /// Returns whether the voter's endpoint is verified. If not, a leader starts to verify it.
     #[doc(hidden)]
     pub fn check_address(&mut self, now: Instant, voter: &Voter) -> bool {
         let is_reached = self.is_reached_at(voter);
@@ -180,7 +197,9 @@ impl Raft {
         is_reached
     }
 
-    /// A process introduced itself. Its address matters if it is a voter, or is to become one.
+    /// Schedules verification of the address that `process` advertises, if it is another voter and
+    /// the address is new. A leader also verifies the addresses of observers that a reassignment
+    /// will promote.
     pub(crate) fn note_address(&mut self, now: Instant, process: &Introduction) {
         let replica = process.replica;
         let is_news = match self.voters().contains(replica) {
@@ -219,12 +238,14 @@ impl Raft {
         }
     }
 
-    /// A claim or a hint that nobody repeats for this long is forgotten.
+    /// Returns how long an address that a node reported for itself or for another voter is
+    /// remembered, unless it is reported again.
     pub(crate) fn address_memory_ms(&self) -> u64 {
         self.config.fetch_timeout_ms + 2 * self.config.request_timeout_ms
     }
 
-    /// The addresses that a round must ask to settle the claims, this replica's own among them.
+    /// Returns the addresses to probe in order to verify advertised addresses, including this
+    /// replica's own.
     pub(crate) fn addresses_to_check(&mut self, now: Instant) -> Vec<Endpoint> {
         let own = self.config.local_endpoint.clone();
         if self.is_voter() && *self.reached_own_address() != own {
@@ -253,7 +274,7 @@ impl Raft {
             && self.address_of(claim.replica.id) == Some(&claim.endpoint)
     }
 
-    /// A probe of `endpoint` has ended.
+    /// Applies the result of probing `endpoint` to the addresses that await verification.
     pub(crate) fn on_found(&mut self, now: Instant, endpoint: &Endpoint, found: Found) {
         for mut claim in core::mem::take(&mut self.addresses.claims) {
             if claim.endpoint == *endpoint {
@@ -272,7 +293,8 @@ impl Raft {
         }
     }
 
-    /// A node reaches itself at a loopback address, but voters on other machines do not.
+    /// Returns whether this replica advertises a loopback address that voters on other machines
+    /// cannot reach.
     fn is_only_local(&self, claim: &Claim) -> bool {
         let is_loopback = |endpoint: &Endpoint| {
             matches!(&*endpoint.host, "localhost" | "::1") || endpoint.host.starts_with("127.")
@@ -284,7 +306,8 @@ impl Raft {
             && !others.any(is_loopback)
     }
 
-    /// Whether the process of a claim is the one that counts for its voter id already.
+    /// Returns whether the process that advertises a new address is already accepted as the voter
+    /// that it claims to be.
     fn is_accepted(&self, claim: &Claim) -> bool {
         let identities = self.identities.as_ref();
         let held = identities.and_then(|identities| identities.held.get(&claim.replica.id));
@@ -293,8 +316,11 @@ impl Raft {
             || held.is_some_and(|held| (held.holder.directory_id, held.holder.start) == process)
     }
 
-    /// Whether a process that was reached is the voter. Another directory does not move a voter,
-    /// and neither does a copy of its directory while the voter lives.
+    /// Returns whether the process found at a new address really is the voter.
+    ///
+    /// It is accepted if it is already known to be that voter, or if the voter has no address yet.
+    /// Otherwise it must have the voter's directory id, and the previous process must be gone,
+    /// because the directory could be a copy.
     fn may_move(&self, now: Instant, claim: &Claim) -> bool {
         let ReplicaKey { id, directory_id } = claim.replica;
         let (Some(identities), true) = (&self.identities, self.voters().contains(claim.replica))
@@ -330,7 +356,7 @@ impl Raft {
         let moves = &mut self.addresses.moves;
         moves.retain(|id, _| voters.get(*id).is_some());
         moves.insert(id, moved);
-        self.on_voter_there(id);
-        self.requests.end_pause(id);
+        self.on_voter_reachable(id);
+        self.requests.clear_backoff(id);
     }
 }

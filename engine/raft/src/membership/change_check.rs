@@ -1,11 +1,11 @@
-//! The check before each change of the voters: a majority of the new voters responds in a round
-//! (`confirm`) that began after the request.
+//! The liveness check before a voter change: a majority of the new voters must respond in a
+//! confirmation round (see `confirm`) that started after the request.
 //!
-//! New voters count as soon as their record is in the log. If their majority needs a replica that
-//! failed a moment ago, nothing is committed any more, not even the way back. A recent Fetch does
-//! not rule that out.
+//! A voter set takes effect as soon as its record is appended. If its majority depends on a replica
+//! that has just failed, nothing can be committed any more, not even a rollback. A recent Fetch
+//! does not rule that out.
 //!
-//! The first attempt at a change begins its round, and a later attempt finds the result.
+//! The first attempt at a change starts the round, and a later attempt picks up the result.
 
 use crate::membership::VoterChangeError;
 use crate::mutant::Mutant;
@@ -15,21 +15,22 @@ use crate::replication::confirm::Round;
 use crate::types::{Instant, NodeId, ReplicaKey, Voter, VoterSet};
 use alloc::vec::Vec;
 
-/// The responses that a change needs.
+/// The replicas that must respond before a voter change is made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Needs {
-    /// A majority of these must respond.
+pub(crate) struct RequiredResponses {
+    /// The replicas of which a majority must respond.
     pub(crate) majority_of: Vec<ReplicaKey>,
-    /// Each of these must respond.
+    /// The replicas that must all respond.
     pub(crate) each_of: Vec<ReplicaKey>,
-    /// Those of them that are observers, with their addresses.
+    /// The observers that must be contacted, with their addresses.
     pub(crate) observers: Vec<Voter>,
-    /// The change is a step of a reassignment, which no client waits for.
+    /// Whether the change is an automatic reassignment step, for which no client is waiting.
     pub(crate) is_step: bool,
 }
 
-impl Needs {
-    /// For the change from `before` to `after`. A dead new voter would only raise the majority.
+impl RequiredResponses {
+    /// Returns the responses required to change the voters from `before` to `after`. Every added
+    /// voter must respond, because a dead one would only increase the required majority.
     pub(crate) fn of_change(before: &VoterSet, after: &VoterSet) -> Self {
         let added = after
             .voters()
@@ -44,17 +45,18 @@ impl Needs {
     }
 }
 
-/// A change that waits for its round.
+/// A voter change that is waiting for replicas to confirm that they are alive.
 #[derive(Clone, Debug)]
 pub(crate) struct Check {
-    needs: Needs,
+    needs: RequiredResponses,
     round: Round,
     /// The replicas that had not responded at the last attempt.
     missing: Vec<NodeId>,
 }
 
 impl Raft {
-    /// A client asks for a change. No response from before this moment counts for a request.
+    /// Reports a new client request for a voter change. Discards the liveness checks of earlier
+    /// requests, so that only later responses count.
     #[doc(hidden)]
     pub fn on_change_requested(&mut self) {
         if let State::Leader(leader) = &mut self.state {
@@ -62,7 +64,7 @@ impl Raft {
         }
     }
 
-    /// The replicas whose responses the requested changes wait for.
+    /// Returns the replicas whose responses the requested voter changes are waiting for.
     #[doc(hidden)]
     #[must_use]
     pub fn awaited_replicas(&self, now: Instant) -> Vec<NodeId> {
@@ -73,8 +75,8 @@ impl Raft {
         ids
     }
 
-    /// Whether a requested change waits for its round. A reassignment takes no step meanwhile,
-    /// because a cancel would never find a gap between the steps.
+    /// Returns whether a client's voter change is waiting for its liveness check. A reassignment
+    /// pauses meanwhile, or a cancellation could never run between its steps.
     pub(crate) fn has_requested_change(&self, now: Instant) -> bool {
         self.requested_checks(now).next().is_some()
     }
@@ -92,12 +94,13 @@ impl Raft {
             .filter(|check| !check.needs.is_step)
     }
 
-    /// Succeeds once for each round in which the replicas of `needs` have responded. A round counts
-    /// for one fetch timeout. Then its responses are too old, and another round begins.
+    /// Starts or polls the liveness check for a voter change. Succeeds, consuming the check, once
+    /// the replicas in `needs` have responded. A check restarts after one fetch timeout, because
+    /// its responses are then stale.
     pub(crate) fn check_change(
         &mut self,
         now: Instant,
-        needs: Needs,
+        needs: RequiredResponses,
         out: &mut Outputs,
     ) -> Result<(), VoterChangeError> {
         if self.is_mutant(Mutant::ChangeNotConfirmed) || self.is_mutant(Mutant::MajorityNotChecked)
@@ -120,7 +123,7 @@ impl Raft {
             expired => {
                 let round = self.begin_round(now).expect("it leads");
                 for observer in &needs.observers {
-                    self.invite(observer.clone(), round);
+                    self.include_observer(observer.clone(), round);
                 }
                 self.ask_for_confirmation(now, out);
                 let missing = self.missing(&needs, expired.map_or(round, |check| check.round));
@@ -143,7 +146,7 @@ impl Raft {
         Err(VoterChangeError::NotReady)
     }
 
-    fn missing(&self, needs: &Needs, round: Round) -> Vec<NodeId> {
+    fn missing(&self, needs: &RequiredResponses, round: Round) -> Vec<NodeId> {
         let asked = needs.majority_of.iter().chain(&needs.each_of);
         let missing = asked.filter(|key| !self.has_responded(**key, round));
         missing.map(|key| key.id).collect()

@@ -1,35 +1,37 @@
-//! Discovery: a replica asks all addresses that it knows who is there, and who leads (KIP-595).
+//! Discovery: a replica probes all known addresses to find its peers and the leader (KIP-595).
 //!
-//! Every replica that does not lead has this timer, whatever its role. A round begins when no
-//! leader was heard at its own address for a fetch timeout, or while a voter has no address. Rounds
-//! also check what processes claim of their addresses (see `addresses`).
+//! The discovery timer is independent of the role. A round of probes starts when the leader has not
+//! responded at its own address for a fetch timeout, or while a voter has no address. Rounds also
+//! verify advertised addresses (see `addresses`).
 //!
-//! A probe is a Fetch of epoch 0. That epoch has no leader, so every node refuses it and names its
-//! leader, and no node counts it. Each address has a peer id of its own, so a probe neither waits
-//! for a vote or a Fetch nor replaces one. A process that hangs delays only the probe sent to it.
+//! A probe is a Fetch in epoch 0. That epoch has no leader, so every node rejects the request and
+//! names its own leader, and none treats it as an acknowledgement. Each address gets its own peer
+//! id, so a probe neither waits for nor replaces a Vote or Fetch. A hung process delays only its
+//! own probe.
 //!
-//! Nothing here is active before [`Raft::identify`].
+//! Discovery is inactive until [`Raft::identify`] is called.
 
 use crate::error_code::ErrorCode;
-use crate::handover::trouble::DiskTrouble;
 use crate::identity::Introduction;
-use crate::identity::founding::Founding;
+use crate::identity::stamp::Stamp;
 use crate::membership::addresses::Found;
 use crate::message::{FetchRequest, LeaderInfo, Request};
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, Shutdown, State};
 use crate::requests::RequestKind;
+use crate::transfer::trouble::DiskTrouble;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, Peer};
 use alloc::vec::Vec;
 
-/// Peer ids of probes count down from here, far below those of bootstrap servers.
+/// The first peer id used for discovery probes. The ids count down from here, far below those of
+/// bootstrap servers.
 const FIRST_PROBE: NodeId = -1_000_000;
 
-/// Addresses named by other nodes that are kept at once.
+/// The maximum number of address hints from other nodes that are remembered.
 const HINTS_MAX: usize = 64;
 
-/// Whether requests to this peer id are probes.
+/// Returns whether a peer id is reserved for discovery probes.
 #[doc(hidden)]
 #[must_use]
 pub fn is_probe(peer: NodeId) -> bool {
@@ -40,24 +42,24 @@ fn probe_id(slot: usize) -> NodeId {
     FIRST_PROBE - NodeId::try_from(slot).expect("few addresses")
 }
 
-/// An address that is asked. Its place in the list gives its peer id.
+/// An address being probed. Its index in the probe list determines its peer id.
 #[derive(Debug)]
 struct Probe {
     endpoint: Endpoint,
     is_pending: bool,
-    /// The process that introduced itself since the last request.
+    /// The identity that the process at the probed address has sent since the last request, if any.
     process: Option<Introduction>,
 }
 
-/// The rounds of one replica.
+/// The state of a replica's search for its peers and its leader.
 #[derive(Debug, Default)]
 pub(crate) struct Discovery {
     probes: Vec<Probe>,
-    /// Addresses of voters as other nodes know them, and when one last said so.
+    /// Voter addresses reported by other nodes, each with the time of the last report.
     hints: Vec<(Endpoint, Instant)>,
     pub(crate) leader_heard_at: Instant,
     round_at: Instant,
-    /// When to check whether a round is needed. `None`: never.
+    /// The next time to check whether probes are needed, or `None` if discovery is off.
     pub(crate) due_at: Option<Instant>,
 }
 
@@ -67,7 +69,8 @@ impl Raft {
         self.discovery.due_at = Some(now.plus_ms(1));
     }
 
-    /// There is a new address to ask. Rounds keep a distance, so that news cannot make them spin.
+    /// Schedules the next round of probes early. Rounds stay one retry backoff apart, so that new
+    /// addresses cannot cause a busy loop.
     pub(crate) fn hurry_discovery(&mut self, now: Instant) {
         let discovery = &mut self.discovery;
         let earliest = discovery.round_at.plus_ms(self.config.retry_backoff_ms);
@@ -75,7 +78,8 @@ impl Raft {
         discovery.due_at = discovery.due_at.map(|due_at| due_at.min(soon));
     }
 
-    /// Another node knows voter `id` at `endpoint`. The next search asks there too.
+    /// Records another node's hint that voter `id` is at `endpoint`. The next search probes that
+    /// address too.
     #[doc(hidden)]
     pub fn on_address_hint(&mut self, now: Instant, id: NodeId, endpoint: Endpoint) {
         if id == self.local_id() || !endpoint.is_known() {
@@ -91,8 +95,9 @@ impl Raft {
         }
     }
 
-    /// Others follow a leader with this replica's id. A probe tells that leader of the conflict.
-    fn look_for_namesake(&mut self, now: Instant) {
+    /// Schedules a probe of a leader that uses this replica's node id, so that the leader learns of
+    /// the conflict.
+    fn probe_duplicate_leader(&mut self, now: Instant) {
         let listed = self
             .voters()
             .get(self.local_id())
@@ -102,13 +107,13 @@ impl Raft {
         }
     }
 
-    /// Whether no leader was heard for a fetch timeout.
+    /// Returns whether this replica has had no contact with a leader for a fetch timeout.
     fn misses_leader(&self, now: Instant) -> bool {
         let silent_ms = now.ms_since(self.discovery.leader_heard_at);
         !matches!(self.state, State::Leader(_)) && silent_ms >= self.config.fetch_timeout_ms
     }
 
-    /// The timer is due: sends a round of probes, if there is something to find out.
+    /// Handles the discovery timer, and sends a round of probes if any are needed.
     pub(crate) fn discover(&mut self, now: Instant, out: &mut Outputs) {
         if self.shutdown != Shutdown::NotAsked || self.has_storage_failed {
             self.discovery.due_at = None;
@@ -146,14 +151,14 @@ impl Raft {
         lacks_address || self.misses_leader(now) && !is_off
     }
 
-    /// Every address at which another node may be.
+    /// Returns all known addresses of other nodes.
     fn known_addresses(&self) -> impl Iterator<Item = Endpoint> {
         let servers = self.config.bootstrap.iter().map(|peer| &peer.endpoint);
         let voters = self.other_voters().filter_map(|id| self.address_of(id));
         let hints = self.discovery.hints.iter().map(|(endpoint, _)| endpoint);
-        // The list of a node that formats itself also serves it as bootstrap servers.
+        // A self-formatting node also uses its configured voters as bootstrap servers.
         let listed = self.config.voters.voters().iter().map(|one| &one.endpoint);
-        let listed = listed.filter(|one| one.is_known() && self.founders.rule != Founding::Ordered);
+        let listed = listed.filter(|one| one.is_known() && self.bootstrap.is_self_formatting());
         let all = servers
             .chain(voters)
             .chain(listed)
@@ -163,7 +168,8 @@ impl Raft {
             .cloned()
     }
 
-    /// Asks `endpoint`, unless a probe is on its way there. Slots of `wanted` keep their addresses.
+    /// Sends a discovery probe to `endpoint`, unless one is in flight. The probe may take over
+    /// another address's entry in the probe list, but not that of an address in `wanted`.
     fn probe(&mut self, now: Instant, endpoint: &Endpoint, wanted: &[Endpoint], out: &mut Outputs) {
         let probes = &mut self.discovery.probes;
         let is_free = |probe: &Probe| !probe.is_pending && !wanted.contains(&probe.endpoint);
@@ -171,7 +177,7 @@ impl Raft {
         let slot = own.or_else(|| probes.iter().position(is_free));
         let slot = slot.unwrap_or(probes.len());
         let id = probe_id(slot);
-        self.requests.end_pause(id);
+        self.requests.clear_backoff(id);
         if !self.requests.is_ready(id) {
             return;
         }
@@ -207,7 +213,7 @@ impl Raft {
         self.discovery.probes.get_mut(slot)
     }
 
-    /// Probes that timed out, or whose responses were not believed, found nobody.
+    /// Marks probes as failed if they timed out or their responses were rejected.
     fn end_overdue_probes(&mut self, now: Instant) {
         for slot in 0..self.discovery.probes.len() {
             let id = probe_id(slot);
@@ -218,8 +224,8 @@ impl Raft {
         }
     }
 
-    /// The process that responds to `peer` introduced itself. It counts with its response, which
-    /// shows whether it belongs to this quorum.
+    /// Records the identity of a probed process. It is used only after the response shows that the
+    /// process belongs to this quorum.
     pub(crate) fn on_probe_introduced(&mut self, peer: NodeId, process: &Introduction) {
         if let Some(probe) = self.probe_of(peer) {
             probe.process = Some(process.clone());
@@ -240,6 +246,7 @@ impl Raft {
         peer: NodeId,
         error: ErrorCode,
         info: &LeaderInfo,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
         let is_of_quorum = [
@@ -259,24 +266,24 @@ impl Raft {
             Found::Process(process.replica, process.start)
         });
         self.on_found(now, &endpoint, found);
-        // A check of an address must not depose a leader that serves.
+        // Verifying an address must not depose a working leader.
         let is_heeded = self.misses_leader(now) || matches!(self.state, State::Unattached(_));
         let Some(leader_id) = info.leader_id.filter(|_| is_heeded) else {
             return;
         };
         if leader_id == self.local_id() {
-            self.look_for_namesake(now);
+            self.probe_duplicate_leader(now);
         }
-        if !self.is_of_this_epoch(now, peer, info, out) {
+        if !self.is_of_this_epoch(now, peer, info, stamp, out) {
             return;
         }
-        // The leader that this replica misses may be elsewhere. Only its own word counts.
+        // The unreachable leader may have moved. Only its own response can change its address.
         let is_leader = process.is_some_and(|process| process.replica.id == leader_id);
         match self.address_of_leader(leader_id, info.endpoint.clone()) {
-            Some(told) if is_leader && self.leader_endpoint.is_some() => {
-                self.on_leader_endpoint(told);
+            Some(announced) if is_leader && self.leader_endpoint.is_some() => {
+                self.on_leader_endpoint(announced);
             }
-            Some(told) => self.on_address_hint(now, leader_id, told),
+            Some(announced) => self.on_address_hint(now, leader_id, announced),
             None => {}
         }
     }

@@ -1,11 +1,13 @@
-//! The gate for formats: a leader writes nothing that an older release would misread until every
-//! voter has locked such releases out of its directory.
+//! The gate for log versions: a leader writes nothing that an older release would misread until
+//! every voter has locked such releases out of its directory.
 //!
-//! 1. Every voter fetches, and says that it reads the new log version. Until then nothing changes.
-//! 2. The leader asks for that version. Each voter stores it durably, and says so in its Fetches.
-//!    Older releases refuse the directory from then on, so no voter can go back unnoticed.
-//! 3. The leader makes the switch. After that it serves only nodes that read the new version, so
-//!    no other node can catch up and become a voter.
+//! 1. Every voter reports in its Fetches that it can read the new version. Until then nothing
+//!    changes.
+//! 2. The leader requests that version. Each voter persists it and reports that in its Fetches.
+//!    Older releases refuse to open the directory from then on, so no voter can be downgraded
+//!    unnoticed.
+//! 3. The leader switches. After that it serves only nodes that can read the new version, so no
+//!    other node can catch up and become a voter.
 
 use crate::identity::stamp::{Mismatch, Stamp};
 use crate::membership::VoterChangeError;
@@ -16,14 +18,15 @@ use crate::replication::progress::Progress;
 use crate::types::{Instant, NodeId, Offset};
 use alloc::vec::Vec;
 
-/// The log version in which the log names the voters, and may begin with a snapshot.
+/// The log version that stores the voter set in the log, and allows the log to start with a
+/// snapshot.
 pub(crate) const VOTERS_IN_LOG: u8 = 1;
 
-/// The log version in which leaders check conditions, and the log has their refusals.
+/// The log version that adds conditional appends, whose rejections are recorded in the log.
 #[doc(hidden)]
 pub const CONDITIONS_IN_LOG: u8 = 2;
 
-/// The log version in which the log has the users and the access rules.
+/// The log version that stores users and ACL rules in the log.
 #[doc(hidden)]
 pub const ACCESS_IN_LOG: u8 = 3;
 
@@ -31,20 +34,29 @@ pub const ACCESS_IN_LOG: u8 = 3;
 #[doc(hidden)]
 pub const LOG_VERSION_MAX: u8 = ACCESS_IN_LOG;
 
-/// Kafka's nodes read the log versions up to this one. They have no directory of ours to lock.
+/// The highest log version that Kafka nodes can read. They do not persist a version.
 const KAFKA_READS: u8 = VOTERS_IN_LOG;
 
-/// The log versions of this replica.
+/// The log versions that this replica supports, has persisted and has seen.
+///
+/// The log version is the version of the log's format, which determines the releases that can read
+/// it.
 #[derive(Debug)]
 pub(crate) struct Formats {
     pub(crate) readable: u8,
-    /// The version that its directory has.
+    /// The log version persisted in the local data directory.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     pub(crate) stored: u8,
-    /// The highest version that a leader has asked for.
+    /// The highest log format version that a leader has asked this replica to persist.
     wanted: u8,
-    /// The highest version of the records that the core does not read.
+    /// The log format version that the records in the log require, as set by `know_log_version`.
     of_records: u8,
-    /// The highest version that a node of this history has said to have stored.
+    /// The highest log version that a peer of this quorum has reported as persisted.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     pub(crate) of_peers: u8,
 }
 
@@ -61,10 +73,11 @@ impl Default for Formats {
 }
 
 impl Raft {
-    /// Whether this leader may append a record that needs `version`. Call it until it succeeds.
+    /// Prepares the quorum for records that need log `version`. Retry until this succeeds before
+    /// appending such a record.
     ///
     /// # Errors
-    /// The reason to wait.
+    /// Returns the reason why the version cannot be used yet.
     #[doc(hidden)]
     pub fn prepare_log_version(
         &mut self,
@@ -80,7 +93,10 @@ impl Raft {
             .map_err(VoterChangeError::Unsupported)
     }
 
-    /// The voters and observers that follow this leader, and cannot read `version`.
+    /// Returns the live voters and observers of this leader that cannot read log `version`.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     #[doc(hidden)]
     #[must_use]
     pub fn followers_below(&self, now: Instant, version: u8) -> Vec<NodeId> {
@@ -90,30 +106,37 @@ impl Raft {
         let readable = |one: &Progress| one.stamp.map_or(KAFKA_READS, |it| it.readable_version);
         let all = leader.voters.values().chain(leader.observers.active(now));
         let old = all.filter(|one| {
-            one.is_there(now, self.config.fetch_timeout_ms) && readable(one) < version
+            one.is_live(now, self.config.fetch_timeout_ms) && readable(one) < version
         });
         old.map(|one| one.key.id).collect()
     }
 
-    /// Whether the quorum may have switched to `version`, even if this log lacks such records.
+    /// Returns whether the quorum may have switched to log `version`, even if the local log has no
+    /// such records yet.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     #[doc(hidden)]
     #[must_use]
     pub fn may_have_switched_to(&self, version: u8) -> bool {
         self.formats.stored.max(self.formats.of_peers) >= version
     }
 
-    /// The records of the log need this version.
+    /// Sets the log version that the records in the log require.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     #[doc(hidden)]
     #[inline]
     pub fn know_log_version(&mut self, version: u8) {
         self.formats.of_records = version;
     }
 
-    /// Takes the next step of the gate for `version`. Call it again until it succeeds, and make the
-    /// switch only then. The voters `left_out` never count after the switch, so it skips them.
+    /// Advances the negotiation of log `version` with the voters. Retry until this succeeds before
+    /// switching. The voters in `left_out` are skipped, because they do not count after the switch.
     ///
     /// # Errors
-    /// The voters that the leader waits for.
+    /// Returns the voters that the leader is still waiting for.
     pub(crate) fn pass_format_gate(
         &mut self,
         now: Instant,
@@ -130,7 +153,7 @@ impl Raft {
         }
         let voters_without = |has: &dyn Fn(Stamp) -> bool| -> Vec<NodeId> {
             let agrees = |voter: &Progress| {
-                voter.is_there(now, self.config.fetch_timeout_ms)
+                voter.is_live(now, self.config.fetch_timeout_ms)
                     && voter.stamp.map_or(version <= KAFKA_READS, has)
             };
             let lacking = leader
@@ -162,7 +185,11 @@ impl Raft {
         Ok(())
     }
 
-    /// The version that this replica asks the voters to store.
+    /// Returns the log version that this leader asks the voters to persist, or 0 if it is not the
+    /// leader.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     pub(crate) fn wanted_version(&self) -> u8 {
         match self.state {
             State::Leader(_) => self.formats.wanted,
@@ -170,22 +197,31 @@ impl Raft {
         }
     }
 
-    /// The leader asks the voters to store this version.
+    /// Handles the leader's request that voters persist log `version`.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     pub(crate) fn on_version_wanted(&mut self, version: u8) {
         if version > self.formats.wanted && version <= self.formats.readable && self.is_voter() {
             self.formats.wanted = version;
         }
     }
 
-    /// Whether other logs may name other voters. A replica that has passed the gate may have
-    /// missed the switch.
+    /// Returns whether other replicas may have a newer voter set than this one.
+    ///
+    /// This includes the case that this replica agreed to move the voter set into the log, but may
+    /// have missed the move. It also includes the case that it is waiting to join an existing
+    /// quorum.
     pub(crate) fn may_voters_have_changed(&self) -> bool {
         self.has_voters_in_log()
             || self.formats.stored >= VOTERS_IN_LOG
             || self.awaits_existing_quorum()
     }
 
-    /// The version that a node needs to read this log.
+    /// Returns the log version that a node must support to read this log.
+    ///
+    /// The log version is the version of the log's format, which determines the releases that can
+    /// read it.
     fn version_in_use(&self) -> u8 {
         match self.has_voters_in_log() || self.log.start() > Offset(0) {
             true => self.formats.of_records.max(VOTERS_IN_LOG),
@@ -193,8 +229,10 @@ impl Raft {
         }
     }
 
-    /// The version that the directory must get. A restore begins a log with a snapshot also where
-    /// the voters are fixed, and no gate has come before that.
+    /// Returns the log format version that still has to be persisted, if any.
+    ///
+    /// A restored log with static voters can need this even though no leader asked for it, because
+    /// such a log starts with a snapshot.
     pub(crate) fn unstored_version(&self) -> Option<u8> {
         // The log writer stores the version before a record that names the voters.
         let own = self.version_in_use() * u8::from(!self.has_voters_in_log());
@@ -202,7 +240,7 @@ impl Raft {
         (wanted > self.formats.stored).then_some(wanted)
     }
 
-    /// Why a process with this stamp gets no records.
+    /// Returns a mismatch if the peer's release is too old to read this log.
     pub(crate) fn too_old_to_serve(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
         let needed = self.version_in_use();
         let readable = stamp.map_or(KAFKA_READS, |stamp| stamp.readable_version);

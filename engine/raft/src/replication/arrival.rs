@@ -1,18 +1,19 @@
-//! Counts the bytes of a Fetch response that is still on its way.
+//! Treats a large response that is still being transferred as proof that the peer is alive.
 //!
-//! One batch of 8 MB needs more than six seconds on a link of 10 Mbit/s. Bytes that arrive at
-//! [`RESPONSE_RATE_MIN`] prove that the leader and the link work: the follower goes on waiting, and
-//! the leader does not resign. They never renew the leader's read lease. A link below that rate
-//! counts as broken.
+//! An 8 MB batch takes more than six seconds on a 10 Mbit/s link. While bytes flow at
+//! [`RESPONSE_RATE_MIN`] or faster, the follower keeps waiting and the leader does not resign. They
+//! never renew the leader's read lease. A slower link is treated as broken.
 
 use crate::config::Config;
 use crate::raft::{Raft, State};
 use crate::types::{Instant, NodeId};
 
-/// The rate that a response needs to count as arriving, in bytes a second: 1 Mbit/s.
+/// The minimum transfer rate, in bytes per second, at which an incomplete response shows that the
+/// peer is alive (1 Mbit/s).
 pub const RESPONSE_RATE_MIN: u64 = 128 * 1024;
 
-/// The rate is measured so many times in a fetch timeout.
+/// The number of transfer rate measurements per fetch timeout or request timeout, whichever is
+/// shorter.
 const MEASURES: u64 = 4;
 
 /// Bytes that arrived since the rate was last measured.
@@ -23,8 +24,8 @@ pub(crate) struct Arrival {
 }
 
 impl Arrival {
-    /// Takes in bytes that have just arrived. True once for each measure in which there were
-    /// enough of them. What comes after a pause begins a new measure and does not count.
+    /// Counts newly transferred bytes, and returns `true` each time a measurement window reaches
+    /// the minimum rate. Bytes that arrive after the window has expired only start a new window.
     fn take(&mut self, now: Instant, bytes: usize, config: &Config) -> bool {
         let measure_ms = config.fetch_timeout_ms.min(config.request_timeout_ms) / MEASURES;
         let is_late = now.ms_since(self.since) > measure_ms;
@@ -42,8 +43,8 @@ impl Arrival {
 }
 
 impl Raft {
-    /// `bytes` of a response of `from` have arrived, and not all of it. At a sufficient rate they
-    /// restart the timers that wait for it.
+    /// Reports that `bytes` more bytes of an incomplete response from `from` have arrived. At a
+    /// sufficient rate, this extends the timeouts that wait for the response.
     pub fn on_response_arriving(&mut self, now: Instant, from: NodeId, bytes: usize) {
         if self.leader_id() == Some(from) {
             self.end_silence(now);
@@ -55,12 +56,13 @@ impl Raft {
         let is_awaited = self.requests.extend_fetch(now, from) | self.extend_session(now, from);
         if is_awaited && self.leader_id() == Some(from) {
             self.on_leader_contact(now);
-            self.on_vouched(now);
+            self.on_holders_confirmed(now);
         }
     }
 
-    /// `bytes` of responses to the Fetches on this connection have reached the other end. At a
-    /// sufficient rate they keep a leader from resigning, as a Fetch of that voter does.
+    /// Reports that `bytes` bytes of Fetch responses were delivered on `connection`. At a
+    /// sufficient rate, this counts as contact with that voter, and keeps the leader from
+    /// resigning.
     pub fn on_response_leaving(&mut self, now: Instant, connection: u64, bytes: usize) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -90,7 +92,8 @@ mod tests {
         Instant::default().plus_ms(ms)
     }
 
-    /// How many measures of ten seconds are good if `bytes` arrive every `pause_ms`.
+    /// Returns how many measurement windows succeed in ten seconds if `bytes` arrive every
+    /// `pause_ms`.
     fn good_measures(bytes: usize, pause_ms: u64) -> usize {
         let (key, endpoint) = (ReplicaKey::of(1), Endpoint::new("h", 1));
         let config = Config {

@@ -1,17 +1,16 @@
-//! Rounds of confirmation: the leader learns which replicas have responded to something that it
-//! sent after a given moment. Reads that must be current wait for a round, and so do changes of
-//! the voters (`change_check`).
+//! Confirmation rounds, in which the leader learns which replicas still follow it after a given
+//! moment. Linearizable reads and voter changes (`change_check`) wait for a round.
 //!
-//! The arrival of a Fetch proves nothing, because the Fetch may be older than the round. A replica
-//! has responded once it has done one of these in this epoch:
+//! The arrival of a Fetch proves nothing, because it may have been sent before the round started. A
+//! replica has responded once it has done one of the following in this epoch:
 //!
-//! - It accepted a BeginQuorumEpoch that was sent in the round or later. Kafka's nodes and all
-//!   releases do that, also as observers.
-//! - It acknowledged a record that was appended after the round began.
-//! - It fetched again after the response to a Fetch that arrived in the round. This is slow, but
-//!   works for a replica that the leader cannot connect to.
+//! - It accepted a BeginQuorumEpoch that was sent in this round or a later one. Kafka nodes and all
+//!   Quorate releases do that, even as observers.
+//! - It acknowledged a record that was appended after the round started.
+//! - It fetched again after the response to a Fetch that arrived during the round. This is slow,
+//!   but works for a replica that the leader cannot connect to.
 //!
-//! Each replica has one BeginQuorumEpoch in flight at most. All rounds that begin meanwhile share
+//! At most one BeginQuorumEpoch is in flight to each replica. All rounds that start meanwhile share
 //! the next one.
 
 use crate::message::{BeginQuorumEpochRequest, Request};
@@ -23,7 +22,11 @@ use crate::requests::RequestKind;
 use crate::types::{Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
 use alloc::vec::Vec;
 
-/// The moment from which responses count. It is valid for one leadership.
+/// A handle to a leadership confirmation round. Only responses after the round's start count, and
+/// only within the same epoch.
+///
+/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
+/// still follow it.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Round {
@@ -33,41 +36,48 @@ pub struct Round {
     pub(crate) began: Instant,
 }
 
-/// A BeginQuorumEpoch of a round, until its response arrives or the next one replaces it.
+/// The latest BeginQuorumEpoch request sent to a replica to confirm the leadership.
 #[derive(Clone, Copy, Debug)]
-struct Question {
+struct ConfirmRequest {
     id: RequestId,
     replica: ReplicaKey,
     round: u64,
 }
 
-/// A leader's rounds.
+/// The state of a leader's confirmation rounds.
+///
+/// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the replicas
+/// still follow it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rounds {
     newest: Option<Round>,
-    /// One for each node id at most.
-    questions: Vec<Question>,
-    /// Observers that are asked too, each for one round.
-    guests: Vec<(Voter, Round)>,
+    /// The latest confirmation request sent to each node.
+    requests: Vec<ConfirmRequest>,
+    /// The observers that must confirm the leadership in addition to the voters, each with the
+    /// round of confirmation requests that needs its response.
+    observers: Vec<(Voter, Round)>,
 }
 
 impl Progress {
     fn has_responded_in(&self, round: Round) -> bool {
-        // Kafka's nodes introduce no start. They may queue a Fetch before the last response comes.
+        // Kafka nodes, which send no start id, may queue a Fetch before the previous response
+        // arrives.
         let has_fetched_again = self.start != 0 && self.heard_at > Some(round.began);
         self.accepted_round >= round.number || self.end > Some(round.log_end) || has_fetched_again
     }
 
-    /// A BeginQuorumEpoch ends a pre-vote. A replica that has lost its connection to this leader
-    /// must be free to elect another one, however many reads arrive here.
+    /// Returns whether a confirmation request may be sent to this replica.
+    ///
+    /// BeginQuorumEpoch aborts a pre-vote. A disconnected replica is skipped, so that a stream of
+    /// reads cannot keep it from electing another leader.
     fn may_be_asked(&self) -> bool {
         self.last_fetch.is_some() && !self.has_left
     }
 }
 
 impl Raft {
-    /// Begins a round, if this replica leads. Its requests leave at the end of the turn at the
-    /// latest.
+    /// Starts a round that confirms this replica's leadership, or returns `None` if it is not the
+    /// leader. The requests are sent by the end of the event loop iteration.
     #[doc(hidden)]
     pub fn begin_round(&mut self, now: Instant) -> Option<Round> {
         let (epoch, log_end) = (self.epoch(), self.log.end());
@@ -84,9 +94,10 @@ impl Raft {
         leader.rounds.newest
     }
 
-    /// Whether a majority of the voters has responded in `round`. Then no later leader had
-    /// committed anything when the round began. So this leader's high watermark, once it is known,
-    /// covers every record that was acknowledged before the round.
+    /// Returns whether a majority of the voters has confirmed the leadership in `round`.
+    ///
+    /// If so, no later leader had committed anything when the round started. This leader's high
+    /// watermark, once known, then covers every record acknowledged before the round.
     #[doc(hidden)]
     #[must_use]
     pub fn is_confirmed(&self, round: Round) -> bool {
@@ -95,12 +106,13 @@ impl Raft {
         responded.count() >= self.voters().majority() || self.is_mutant(Mutant::ReadNotConfirmed)
     }
 
-    /// Whether a voter, an observer or this leader itself has responded in `round`.
+    /// Returns whether `replica` has confirmed the leadership in `round`. The leader itself always
+    /// has.
     pub(crate) fn has_responded(&self, replica: ReplicaKey, round: Round) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        // A fixed voter has no directory id in the set, but it has one in its progress.
+        // A static voter has no directory id in the voter set, but has one in its progress.
         let voter = leader.voters.get(&replica.id);
         let voter = voter.filter(|voter| replica.matches(voter.key));
         let progress = voter.or_else(|| leader.observers.get(replica));
@@ -109,17 +121,22 @@ impl Raft {
                 || progress.is_some_and(|progress| progress.has_responded_in(round)))
     }
 
-    /// Asks an observer in `round` too, at this address and for one fetch timeout at most.
-    pub(crate) fn invite(&mut self, guest: Voter, round: Round) {
+    /// Includes an observer in a confirmation round, for at most one fetch timeout.
+    ///
+    /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
+    /// replicas still follow it.
+    pub(crate) fn include_observer(&mut self, observer: Voter, round: Round) {
         if let State::Leader(leader) = &mut self.state {
-            self.requests.end_pause(guest.key.id);
-            let guests = &mut leader.rounds.guests;
-            guests.retain(|(known, _)| known.key != guest.key);
-            guests.push((guest, round));
+            self.requests.clear_backoff(observer.key.id);
+            let observers = &mut leader.rounds.observers;
+            observers.retain(|(known, _)| known.key != observer.key);
+            observers.push((observer, round));
         }
     }
 
-    /// Sends BeginQuorumEpoch to each replica that owes a response and has no request in flight.
+    /// Sends BeginQuorumEpoch to each voter that has yet to confirm the leadership, and to the
+    /// observers that a voter change waits for. Skips replicas that are disconnected, have a
+    /// request in flight or are in a retry backoff.
     #[inline]
     pub(crate) fn ask_for_confirmation(&mut self, now: Instant, out: &mut Outputs) {
         if matches!(&self.state, State::Leader(leader) if leader.rounds.newest.is_some()) {
@@ -136,8 +153,8 @@ impl Raft {
             return;
         };
         let timeout_ms = self.config.fetch_timeout_ms;
-        let guests = &mut leader.rounds.guests;
-        guests.retain(|(_, round)| now.ms_since(round.began) < timeout_ms);
+        let observers = &mut leader.rounds.observers;
+        observers.retain(|(_, round)| now.ms_since(round.began) < timeout_ms);
         while let Some(replica) = self.next_to_ask(round) {
             self.ask(now, replica, round, out);
         }
@@ -150,13 +167,13 @@ impl Raft {
         let is_free = |progress: &Progress| {
             progress.may_be_asked() && self.requests.is_ready(progress.key.id)
         };
-        // Guests go first, because a guest may have the node id of a voter that never responds.
-        let guest = leader.rounds.guests.iter().find(|(guest, round)| {
-            let progress = leader.observers.get(guest.key);
+        // Observers go first, because one may share its node id with a voter that never responds.
+        let observer = leader.rounds.observers.iter().find(|(observer, round)| {
+            let progress = leader.observers.get(observer.key);
             progress.is_some_and(|progress| !progress.has_responded_in(*round) && is_free(progress))
         });
-        if let Some((guest, _)) = guest {
-            return Some(guest.clone());
+        if let Some((observer, _)) = observer {
+            return Some(observer.clone());
         }
         let owes = |voter: &&Progress| !voter.has_responded_in(newest) && is_free(voter);
         let key = leader.voters.values().find(owes)?.key;
@@ -164,14 +181,16 @@ impl Raft {
         Some(Voter { key, endpoint })
     }
 
-    /// The request names the directory that fetches, so an emptied node at its address refuses.
+    /// Sends a leadership confirmation request to `replica`. It includes the directory id, so a
+    /// wiped node at the same address rejects it.
     fn ask(&mut self, now: Instant, replica: Voter, round: Round, out: &mut Outputs) {
         let Voter { key, endpoint } = replica;
-        // It serves as an announcement too. Steady reads would leave no room for another one.
+        // The request doubles as an announcement, because continuous reads leave no free slot for a
+        // separate one.
         let mut holders = Vec::new();
         if self.voters().contains(key) {
-            self.on_telling(key.id, self.holders_version());
-            holders = self.told_holders();
+            self.on_holders_sent(key.id, self.holders_version());
+            holders = self.announced_holders();
         }
         let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
             voter: Some(key),
@@ -183,9 +202,9 @@ impl Raft {
         let kind = RequestKind::BeginQuorumEpoch;
         let id = self.requests.start(now, key.id, kind);
         if let State::Leader(leader) = &mut self.state {
-            let questions = &mut leader.rounds.questions;
-            questions.retain(|question| question.replica.id != key.id);
-            questions.push(Question {
+            let requests = &mut leader.rounds.requests;
+            requests.retain(|request| request.replica.id != key.id);
+            requests.push(ConfirmRequest {
                 id,
                 replica: key,
                 round: round.number,
@@ -198,13 +217,14 @@ impl Raft {
         out.push(Output::Send { to, id, request });
     }
 
-    /// A replica accepted the BeginQuorumEpoch `id`. Returns whether that was an observer.
+    /// Records that BeginQuorumEpoch request `id` was accepted. Returns whether it was a
+    /// confirmation request to an observer.
     pub(crate) fn on_round_accepted(&mut self, id: RequestId) -> bool {
         let State::Leader(leader) = &mut self.state else {
             return false;
         };
-        let mut questions = leader.rounds.questions.iter();
-        let Some(&Question { replica, round, .. }) = questions.find(|one| one.id == id) else {
+        let mut requests = leader.rounds.requests.iter();
+        let Some(&ConfirmRequest { replica, round, .. }) = requests.find(|one| one.id == id) else {
             return false;
         };
         if let Some(progress) = leader.progress_of(replica) {

@@ -1,12 +1,23 @@
-//! Pipelined Fetch: a follower keeps several Fetches in flight, so that records come while it
-//! flushes those before them (KIP-595, "On Performance", leaves this open).
+//! Pipelined Fetch: a follower keeps several Fetches in flight, so that it receives new records
+//! while it flushes earlier ones. KIP-595 ("On Performance") leaves this open.
 //!
-//! A session is a row of Fetches that the leader responds in order, each from where the response
-//! before it ended. It begins with an ordinary Fetch that offers it; a leader that takes the offer
-//! says where it goes on, and one that does not, such as Kafka's, leaves things as they are.
-//! Whatever does not fit ends the session, and the next Fetch begins a new one at the flushed end:
-//! nothing is ever repaired within it. What counts as acknowledged, and when, is the same with and
-//! without sessions: the flushed end that a Fetch carries, checked against the leader's log.
+//! A *session* is a sequence of Fetches that the leader answers in order, each response starting
+//! where the previous one ended. The follower offers a session in an ordinary Fetch, and the leader
+//! accepts by returning the next offset. A leader that ignores the offer, such as Kafka, is fetched
+//! from one request at a time.
+//!
+//! ```text
+//! follower                           leader
+//!    | -- Fetch(flushed 10) ------->   |
+//!    | -- Fetch(flushed 10) ------->   |
+//!    | <------- records 10..14 -----   |
+//!    | <------- records 14..17 -----   |  sent before 10..14 is acknowledged
+//!    | -- Fetch(flushed 14) ------->   |
+//! ```
+//!
+//! A session is never repaired. Anything unexpected ends it, and the next Fetch opens a new one at
+//! the flushed offset. Sessions do not change what is acknowledged: only the flushed offset in a
+//! Fetch, validated against the leader's log.
 
 use crate::message::{BatchMeta, FetchRequest, FetchResponse, FetchSession};
 use crate::mutant::Mutant;
@@ -15,10 +26,12 @@ use crate::raft::{Raft, State};
 use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 use alloc::collections::VecDeque;
 
-/// The most Fetches that one replica may have in flight: the largest `fetch.pipeline.depth`.
+/// The maximum number of Fetch requests that one replica may have in flight, and so the upper limit
+/// of `fetch.pipeline.depth`.
 pub const FETCH_PIPELINE_DEPTH_MAX: usize = 16;
 
-/// The depth for a round trip. On a short one, more Fetches cost more CPU time than they save.
+/// Returns the pipeline depth for a round-trip time. On a fast link, extra Fetches cost more CPU
+/// time than they save.
 fn depth_for(round_trip_us: u64) -> usize {
     match usize::try_from(round_trip_us).unwrap_or(usize::MAX) {
         ..800 => 1,
@@ -26,34 +39,35 @@ fn depth_for(round_trip_us: u64) -> usize {
     }
 }
 
-/// A session as the follower sees it.
+/// The follower's side of a pipelined Fetch session.
 #[derive(Clone, Debug)]
-pub(crate) struct Following {
+pub(crate) struct FollowerSession {
     id: i64,
-    /// The size of its window. It never shrinks: a flush must always make room for a Fetch.
+    /// The limit on outstanding Fetches plus unflushed responses. It never shrinks, because each
+    /// flush must free a slot for the Fetch that acknowledges it.
     depth: usize,
-    /// How many responses it has brought.
+    /// The number of responses received in this session.
     answers: u64,
-    /// Without a response, oldest first, each with when its response is overdue.
+    /// The outstanding Fetch requests with their deadlines, oldest first.
     in_flight: VecDeque<(RequestId, Instant)>,
-    /// The log ends after the responses whose records are not flushed yet.
+    /// The end offset of each response whose records are not flushed yet.
     unflushed: VecDeque<Offset>,
 }
 
-impl Following {
+impl FollowerSession {
     fn new(id: i64) -> Self {
         Self {
             id,
             depth: 0,
-            // To the Fetch that opened it.
+            // The opening Fetch has already been answered.
             answers: 1,
             in_flight: VecDeque::new(),
             unflushed: VecDeque::new(),
         }
     }
 
-    /// What the window holds: Fetches without a response, and responses that are not flushed.
-    /// Bounding both bounds what a follower with a slow disk keeps in memory.
+    /// Returns the number of outstanding Fetches plus unflushed responses. Limiting this sum bounds
+    /// the memory of a follower with a slow disk.
     fn in_window(&self) -> usize {
         self.in_flight.len() + self.unflushed.len()
     }
@@ -63,27 +77,27 @@ impl Following {
     }
 }
 
-/// A session as the leader sees it.
+/// The leader's side of a pipelined Fetch session.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Serving {
+pub(crate) struct LeaderSession {
     id: i64,
-    /// Where the next response begins.
+    /// The position at which the next response starts.
     next: Next,
-    /// The high watermark that the replica knows, or that a response is about to tell it.
-    pub(crate) told: Option<Offset>,
+    /// The latest high watermark that the follower has received or is about to receive.
+    pub(crate) sent_high_watermark: Option<Offset>,
     pace: Pace,
     fetches: Arrivals,
 }
 
-/// When the last Fetches of a session came.
+/// The arrival times of the most recent Fetches in a session.
 #[derive(Clone, Copy, Debug)]
 struct Arrivals {
     count: u64,
-    /// By their number.
+    /// A ring buffer of arrival times, indexed by the Fetch's number in the session.
     at: [Instant; ARRIVALS_KEPT],
 }
 
-/// More than can be without a response.
+/// The number of Fetch arrival times kept per session, which exceeds the maximum number in flight.
 const ARRIVALS_KEPT: usize = 2 * FETCH_PIPELINE_DEPTH_MAX;
 
 impl Arrivals {
@@ -101,7 +115,7 @@ impl Arrivals {
         self.at[place_of(self.count)] = now;
     }
 
-    /// When Fetch `number` came, if that is known.
+    /// Returns the arrival time of the Fetch with the given number, if it is still recorded.
     fn of(&self, number: u64) -> Option<Instant> {
         let age = self.count.checked_sub(number)?;
         (number > 0 && age < ARRIVALS_KEPT as u64).then(|| self.at[place_of(number)])
@@ -112,20 +126,22 @@ fn place_of(number: u64) -> usize {
     usize::try_from(number % ARRIVALS_KEPT as u64).unwrap_or_default()
 }
 
-/// When the responses of a session leave.
+/// Paces the responses of a pipelined Fetch session.
 ///
-/// A response for each record would use up all Fetches within a moment. The next record would then
-/// wait for the first Fetch to come round again. So the second half of them is spread over that
-/// time.
+/// Responding to each record immediately would use up all waiting Fetches at once, and the next
+/// record would wait a full round trip. So the second half of the window is spread over the
+/// round-trip time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
-    /// Fetches without a response, and the most that there have been: the replica's window.
+    /// The number of Fetches awaiting a response.
     waiting: u32,
+    /// The highest number of Fetches that have waited at once, as an estimate of the follower's
+    /// pipeline depth.
     window: u32,
     sent_at: Instant,
-    /// A response that is being timed: where it ends, and when it left.
+    /// The end offset and send time of the response whose round trip is being measured.
     timed: Option<(Offset, Instant)>,
-    /// From a response to the Fetch that acknowledges it, smoothed.
+    /// The smoothed time from sending a response to receiving its acknowledgement.
     round_ns: u64,
 }
 
@@ -149,7 +165,7 @@ impl Pace {
         }
     }
 
-    /// When the next response may leave while earlier ones are not acknowledged.
+    /// Returns the earliest send time for the next response while earlier ones are unacknowledged.
     fn next_at(&self) -> Instant {
         if self.waiting * 2 > self.window {
             return Instant::default();
@@ -161,17 +177,18 @@ impl Pace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     From(Offset),
-    /// Where this response ends, which is not known yet.
+    /// The next response starts where the response to this request ends. That end offset has not
+    /// been reported with `on_records_sent` yet.
     After(RequestToken),
 }
 
-impl Serving {
+impl LeaderSession {
     pub(crate) fn new(now: Instant, id: i64, request: &FetchRequest) -> Self {
         Self {
             id,
             fetches: Arrivals::of_first(now),
             next: Next::From(request.fetch_offset),
-            told: request.high_watermark.filter(|known| *known >= Offset(0)),
+            sent_high_watermark: request.high_watermark.filter(|known| *known >= Offset(0)),
             pace: Pace::default(),
         }
     }
@@ -180,7 +197,7 @@ impl Serving {
         self.id == session.id
     }
 
-    /// Where the next response begins, if that is known.
+    /// Returns the offset at which the next response starts, if known.
     pub(crate) fn next_offset(&self) -> Option<Offset> {
         match self.next {
             Next::From(offset) => Some(offset),
@@ -188,17 +205,17 @@ impl Serving {
         }
     }
 
-    /// The mistake [`Mutant::SentOffsetKept`].
+    /// Keeps the previous session's send position, to inject the bug [`Mutant::SentOffsetKept`].
     pub(crate) fn keep_next(&mut self, before: Self) {
         self.next = before.next;
     }
 
-    /// A Fetch waits for its response.
+    /// Records that another Fetch is awaiting its response.
     pub(crate) fn on_waiting(&mut self) {
         self.pace.on_waiting();
     }
 
-    /// It gets a response, `has_records`: with some.
+    /// Records that a waiting Fetch is being answered.
     pub(crate) fn on_responding(&mut self, now: Instant, token: RequestToken, has_records: bool) {
         self.pace.waiting = self.pace.waiting.saturating_sub(1);
         if has_records {
@@ -207,8 +224,7 @@ impl Serving {
         }
     }
 
-    /// The response with records ended at `end`. Another response's end, of a session before, says
-    /// nothing.
+    /// Records the end offset of the response `token`. Reports from an earlier session are ignored.
     fn on_sent(&mut self, token: RequestToken, end: Offset) {
         if self.next == Next::After(token) {
             self.next = Next::From(end);
@@ -216,8 +232,8 @@ impl Serving {
         }
     }
 
-    /// Another Fetch came. Since when the replica has heard of this leader for sure: it has had the
-    /// response to an earlier one, which left after that had come.
+    /// Records a Fetch. Returns the arrival time of the latest Fetch whose response the follower
+    /// has received, which is a lower bound for its last contact with this leader.
     pub(crate) fn on_fetch(&mut self, now: Instant, request: &FetchRequest) -> Option<Instant> {
         self.pace.on_acknowledged(now, request.fetch_offset);
         self.fetches.push(now);
@@ -226,8 +242,8 @@ impl Serving {
             .and_then(|session| self.fetches.of(session.answers))
     }
 
-    /// When new records are to be sent to a replica that has flushed up to `acknowledged`: at once
-    /// if it waits for nothing else.
+    /// Returns when to send new records to the follower. They are due immediately if it has
+    /// acknowledged everything sent so far.
     pub(crate) fn records_due_at(&self, acknowledged: Option<Offset>) -> Instant {
         if acknowledged >= self.next_offset() {
             return Instant::default();
@@ -237,10 +253,10 @@ impl Serving {
 }
 
 impl Raft {
-    /// Fits the depth of the pipeline to the round trip to the leader.
+    /// Adapts the Fetch pipeline depth to the round-trip time to the leader.
     ///
-    /// A lower depth needs a new session and a new connection. So the depth falls only if twice the
-    /// round trip would lower it too.
+    /// Lowering the depth requires a new session and connection, so it is only lowered if twice the
+    /// round-trip time would also lower it.
     pub fn on_round_trip(&mut self, round_trip_us: u64) {
         let (depth, wanted) = (
             &mut self.config.fetch_pipeline_depth,
@@ -251,8 +267,9 @@ impl Raft {
         }
     }
 
-    /// The records of a Fetch response end at `end` (exclusive), whoever attached them says. Only
-    /// responses that have a [`next_offset`](FetchResponse::next_offset) need it.
+    /// Reports the end offset (exclusive) of the records that the driver attached to a Fetch
+    /// response. Only required for responses that have both records and a
+    /// [`next_offset`](FetchResponse::next_offset).
     pub fn on_records_sent(&mut self, replica: ReplicaKey, token: RequestToken, end: Offset) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(replica)
@@ -262,9 +279,9 @@ impl Raft {
         }
     }
 
-    /// Whether a Fetch belongs to a session that is over: it says nothing then, not even what is
-    /// flushed, for the replica may have started anew since. So is one that takes back what an
-    /// earlier one acknowledged.
+    /// Returns whether a pipelined Fetch is stale: its session has ended, or it acknowledges less
+    /// than an earlier one. Its offset must be ignored, because the replica may have restarted
+    /// since.
     pub(crate) fn is_of_ended_session(&mut self, request: &FetchRequest) -> bool {
         let ended_counts = self.is_mutant(Mutant::EndedSessionCounts);
         let may_take_back = self.is_mutant(Mutant::AcknowledgementTakenBack);
@@ -280,8 +297,8 @@ impl Raft {
         !session.is_first() && !is_current
     }
 
-    /// Ends the session of a replica's Fetches: those that wait, or are still to come, get their
-    /// responses without anything.
+    /// Ends a replica's pipelining session on the leader. The session's remaining Fetches get empty
+    /// responses.
     pub(crate) fn end_serving(&mut self, replica: ReplicaKey) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(replica)
@@ -290,7 +307,7 @@ impl Raft {
         }
     }
 
-    /// The session that a lone Fetch to the leader offers.
+    /// Creates the session to offer in the next Fetch, or returns `None` if pipelining is disabled.
     pub(crate) fn offer_session(&mut self) -> Option<FetchSession> {
         if self.config.fetch_pipeline_depth < 2 {
             return None;
@@ -303,8 +320,8 @@ impl Raft {
         Some(FetchSession { id, answers: 0 })
     }
 
-    /// Whether this is the response that the session waits for. They come in order, so one that
-    /// comes out of turn says that another was lost, and ends it.
+    /// Consumes response `id` and returns `true` if the pipelining session expects it next. An
+    /// out-of-order response means that one was lost, and ends the session.
     pub(crate) fn is_of_session(&mut self, from: NodeId, id: RequestId) -> bool {
         let leader_id = self.leader_id();
         let State::Follower(follower) = &mut self.state else {
@@ -331,7 +348,8 @@ impl Raft {
         false
     }
 
-    /// Whether no response will come to a Fetch of the session, which ends it.
+    /// Ends the pipelining session if the failed request `id` belongs to it, and returns whether it
+    /// did.
     pub(crate) fn fails_session(&mut self, from: NodeId, id: RequestId) -> bool {
         let is_leader = self.leader_id() == Some(from);
         let State::Follower(follower) = &mut self.state else {
@@ -354,22 +372,22 @@ impl Raft {
         matches!(&self.state, State::Follower(follower) if follower.session.is_some())
     }
 
-    /// Whether records that came in a session begin elsewhere than where this log ends. Between
-    /// them there was a response that did not arrive: they are asked for again.
+    /// Returns whether pipelined batches do not start at the local log end. A response was then
+    /// lost, and the records must be fetched again.
     pub(crate) fn is_gap(&self, batches: &[BatchMeta]) -> bool {
         let first = batches.first().map(|batch| batch.base_offset);
         self.is_pipelining() && first.is_some_and(|first| first != self.log.end())
     }
 
-    /// The mistake [`Mutant::GapAppended`].
+    /// Returns whether the injected bug [`Mutant::GapAppended`] applies to these batches.
     pub(crate) fn appends_gap(&self, batches: &[BatchMeta]) -> bool {
         let first = batches.first().map(|batch| batch.base_offset);
         self.is_mutant(Mutant::GapAppended) && first > Some(self.log.end())
     }
 
-    /// A Fetch got a response, `has_records`: with some that were appended. The session goes on if
-    /// the leader goes on where this log ends.
-    pub(crate) fn go_on_with_session(&mut self, response: &FetchResponse, has_records: bool) {
+    /// Updates the pipelining session after a Fetch response. The session ends if the leader's next
+    /// offset differs from the local log end, or if the pipeline depth was lowered.
+    pub(crate) fn update_session(&mut self, response: &FetchResponse, has_records: bool) {
         let end = self.log.end();
         let State::Follower(follower) = &mut self.state else {
             return;
@@ -377,7 +395,7 @@ impl Raft {
         if let Some(id) = follower.offered_session.take()
             && self.config.fetch_pipeline_depth > 1
         {
-            follower.session = Some(Following::new(id));
+            follower.session = Some(FollowerSession::new(id));
         }
         let goes_on = response.next_offset == Some(end);
         match &mut follower.session {
@@ -390,7 +408,8 @@ impl Raft {
         }
     }
 
-    /// Fills the window. Each flush makes room in it, so it is told at once.
+    /// Sends pipelined Fetches until the window is full. Each flush frees a slot, so it is
+    /// acknowledged immediately.
     pub(crate) fn fetch_ahead(&mut self, now: Instant, out: &mut Outputs) {
         let (flushed, depth) = (self.log.flushed(), self.config.fetch_pipeline_depth);
         loop {
@@ -413,7 +432,7 @@ impl Raft {
                 id: session.id,
                 answers: session.answers,
             };
-            let sent = self.send_behind(now, session, out);
+            let sent = self.send_pipelined(now, session, out);
             if let State::Follower(follower) = &mut self.state
                 && let Some(session) = &mut follower.session
             {
@@ -422,7 +441,7 @@ impl Raft {
         }
     }
 
-    /// When [`Self::expire_session`] has something to do.
+    /// Returns the time at which the oldest pipelined Fetch times out.
     pub(crate) fn session_deadline(&self) -> Option<Instant> {
         let State::Follower(follower) = &self.state else {
             return None;
@@ -431,8 +450,8 @@ impl Raft {
         Some(oldest.1)
     }
 
-    /// The response to the oldest Fetch of the session is still arriving, and the others wait for
-    /// it. False: there is no session with that leader.
+    /// Extends the deadlines of all pipelined Fetches to `from`, because a response is still
+    /// arriving. Returns whether any are in flight.
     pub(crate) fn extend_session(&mut self, now: Instant, from: NodeId) -> bool {
         let later = now.plus_ms(self.config.request_timeout_ms);
         let is_leader = self.leader_id() == Some(from);
@@ -448,7 +467,7 @@ impl Raft {
         !session.in_flight.is_empty()
     }
 
-    /// A session whose oldest Fetch gets no response in time has failed, and its leader with it.
+    /// Ends the pipelining session and backs off if its oldest Fetch has timed out.
     pub(crate) fn expire_session(&mut self, now: Instant) {
         if let Some(leader_id) = self.leader_id()
             && self

@@ -1,10 +1,10 @@
-//! What a leader knows of the replicas that fetch from it.
+//! The leader's record of each replica's replication progress and liveness.
 
-use crate::handover::trouble::DiskTrouble;
 use crate::identity::stamp::Stamp;
 use crate::message::{CleanupReport, FetchRequest};
 use crate::replication::arrival::Arrival;
-use crate::replication::pipeline::Serving;
+use crate::replication::pipeline::LeaderSession;
+use crate::transfer::trouble::DiskTrouble;
 use crate::types::{Endpoint, Instant, Offset, ReplicaKey};
 use alloc::collections::BTreeMap;
 
@@ -12,64 +12,74 @@ use alloc::collections::BTreeMap;
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
 pub(crate) const OBSERVER_SESSION_TIMEOUT_MS: u64 = 300_000;
 
-/// Observers that are remembered at once; more are served all the same. A bound, not a limit that
-/// anybody should reach: a thousand observers make fifty thousand Fetches a second.
+/// The maximum number of tracked observers. Additional observers are still served. This is only a
+/// safety bound, since 1,000 observers already send 50,000 Fetches per second.
 const OBSERVERS_MAX: usize = 1000;
 
-/// Observers that may pipeline their Fetches.
+/// The maximum number of observers that may pipeline their Fetches.
 const PIPELINING_MAX: usize = 128;
 
-/// How often these are counted, and after what silence one does not count.
+/// The interval at which pipelining observers are recounted.
 const RECOUNT_MS: u64 = 1_000;
+/// The idle time after which an observer no longer counts towards the pipelining limit.
 const GONE_MS: u64 = 5_000;
 
-/// One replica's log as its Fetches have shown it.
+/// The leader's view of one replica, built from its Fetch requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Progress {
-    /// With the directory id that it fetches with.
+    /// The replica's identity, including the directory id from its Fetches.
     pub(crate) key: ReplicaKey,
-    /// Its flushed end (exclusive). May go back: a voter can lose its disk.
+    /// The replica's flushed end offset (exclusive). It can decrease if the replica loses its disk.
     pub(crate) end: Option<Offset>,
     pub(crate) last_fetch: Option<Instant>,
-    /// The connection that it came on.
+    /// The connection on which the last Fetch arrived.
     connection: u64,
-    /// When an earlier Fetch came of which the response has reached the replica for sure: it will
-    /// not look for another leader before a fetch timeout has passed since then.
+    /// The arrival time of the latest Fetch whose response the replica is known to have received.
+    /// The leader's lease is measured from this time.
     pub(crate) heard_at: Option<Instant>,
-    /// The number of the newest round in which it accepted a BeginQuorumEpoch.
+    /// The latest confirmation round in which the replica accepted a BeginQuorumEpoch.
+    ///
+    /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
+    /// replicas still follow it.
     pub(crate) accepted_round: u64,
     pub(crate) last_caught_up: Option<Instant>,
-    /// The leader's log end at the last Fetch.
+    /// The end of the records that this replica was allowed to fetch at its last Fetch. This is the
+    /// leader's log end, or the high watermark for an observer that gets only committed records.
     leader_end: Offset,
-    /// The same at an earlier Fetch, with its time, until the replica has reached it.
-    pursued: Option<(Offset, Instant)>,
-    /// Voters only: is to be told of this epoch by BeginQuorumEpoch.
+    /// The end of the records that this replica was allowed to fetch at an earlier time. Once the
+    /// replica reaches that offset, it counts as caught up as of that time.
+    catch_up_target: Option<(Offset, Instant)>,
+    /// Whether this voter is not fetching, and so must be sent a BeginQuorumEpoch.
     pub(crate) is_silent: bool,
-    /// Voters only: the version of the holders that it has stored, and the one it was last sent.
-    pub(crate) told: u64,
-    pub(crate) telling: u64,
-    /// The session of its Fetches, if they are pipelined.
-    pub(crate) session: Option<Serving>,
-    /// What is wrong with its disk, as its last Fetch said.
+    /// The version that this voter has persisted of the leader's table of which process acts as
+    /// each voter.
+    pub(crate) stored_holders_version: u64,
+    /// The version last sent to this voter of the leader's table of which process acts as each
+    /// voter.
+    pub(crate) sent_holders_version: u64,
+    /// The replica's pipelined Fetch session, if any.
+    pub(crate) session: Option<LeaderSession>,
+    /// The disk problems reported in the replica's last Fetch.
     pub(crate) trouble: DiskTrouble,
-    /// Its clock and compaction as its last Fetch said, and when that came.
+    /// The clock and compaction report from the replica's last Fetch, with its arrival time.
     pub(crate) cleanup: Option<(Instant, CleanupReport)>,
-    /// The connection on which its last Fetch waited is gone.
+    /// Whether the connection of the replica's last Fetch has closed.
     pub(crate) has_left: bool,
-    /// The response to its last Fetch, as far as it is on its way.
+    /// The transfer rate measurement for responses being sent to the replica.
     pub(crate) leaving: Arrival,
-    /// It is a Quorate observer. One that has not said where it is reached is of a release that
-    /// does not follow changes of the voters.
+    /// Whether the replica has fetched as a Quorate observer. If it has no `endpoint`, its release
+    /// does not support voter changes.
     pub(crate) is_quorate: bool,
-    /// Where a voter reaches it, if it has said so and follows changes of the voters.
+    /// The replica's advertised address, if it supports voter changes.
     pub(crate) endpoint: Option<Endpoint>,
-    /// The start of the process that fetches; 0 if it did not say.
+    /// The id of the fetching process's current run, or 0 if unknown.
     pub(crate) start: u64,
-    /// The start before that one. If it returns, two copies of the directory run.
+    /// The id of the process run that fetched before the current one (`start`). If it reappears,
+    /// two copies of the data directory are running.
     pub(crate) former_start: u64,
-    /// It has said that it can go on from a snapshot.
+    /// Whether the replica has reported that it can catch up from a snapshot.
     pub(crate) loads_snapshots: bool,
-    /// The stamp of its last Fetch that continued this log.
+    /// The sender metadata from the replica's last valid Fetch.
     pub(crate) stamp: Option<Stamp>,
 }
 
@@ -84,10 +94,10 @@ impl Progress {
             accepted_round: 0,
             last_caught_up: None,
             leader_end: Offset(0),
-            pursued: None,
+            catch_up_target: None,
             is_silent: false,
-            told: 0,
-            telling: 0,
+            stored_holders_version: 0,
+            sent_holders_version: 0,
             session: None,
             trouble: DiskTrouble::default(),
             cleanup: None,
@@ -102,18 +112,18 @@ impl Progress {
         }
     }
 
-    /// Whether the replica says that it must not lead.
+    /// Returns whether the replica reports that it is not allowed to lead.
     pub(crate) fn is_locked(&self) -> bool {
         self.stamp.is_some_and(|stamp| stamp.is_locked)
     }
 
-    /// Whether its last Fetch came on this connection.
+    /// Returns whether the replica's last Fetch arrived on `connection`.
     pub(crate) fn is_on(&self, connection: u64) -> bool {
         self.last_fetch.is_some() && self.connection == connection
     }
 
-    /// Takes a valid Fetch at `offset`. The replica had caught up now if it has all of `log_end`,
-    /// and at an earlier Fetch if it has what the leader had then.
+    /// Records a valid Fetch at `offset`. The replica is caught up now if it has reached `log_end`,
+    /// or as of an earlier Fetch if it has reached the log end of that time.
     pub(crate) fn on_fetch(&mut self, now: Instant, offset: Offset, log_end: Offset) {
         if offset >= log_end {
             self.last_caught_up = Some(now);
@@ -121,29 +131,29 @@ impl Progress {
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
         // Under a steady load, a replica can always be several responses behind.
-        if let Some((_, at)) = self.pursued.take_if(|(end, _)| offset >= *end) {
+        if let Some((_, at)) = self.catch_up_target.take_if(|(end, _)| offset >= *end) {
             self.last_caught_up = self.last_caught_up.max(Some(at));
         }
-        self.pursued.get_or_insert((log_end, now));
+        self.catch_up_target.get_or_insert((log_end, now));
         self.end = Some(offset);
         self.last_fetch = Some(now);
         self.leader_end = log_end;
         self.is_silent = false;
     }
 
-    /// The replica loads a snapshot. When its next Fetch comes on the same connection, it has had
-    /// the response to this request.
+    /// Records a FetchSnapshot request as contact. A later Fetch on the same connection proves that
+    /// the response was received.
     pub(crate) fn on_snapshot_fetch(&mut self, now: Instant, connection: u64) {
         (self.last_fetch, self.connection) = (Some(now), connection);
         self.is_silent = false;
         self.has_left = false;
     }
 
-    /// Takes note of the session that a Fetch opens, if it `may`, goes on with, or has none of, and
-    /// of what it says about the responses before it. Before [`Self::on_fetch`].
+    /// Updates the pipelining session, lease time and reported status from a Fetch. A new session
+    /// is accepted only if `may_open` is set. Call this before [`Self::on_fetch`].
     ///
     /// # Panics
-    /// If it takes back what an earlier one of its session acknowledged.
+    /// Panics if the Fetch acknowledges less than an earlier one in its session.
     pub(crate) fn serve(&mut self, now: Instant, request: &FetchRequest, may_open: bool) {
         let goes_on = request.session.is_some_and(|session| !session.is_first());
         assert!(
@@ -161,7 +171,8 @@ impl Progress {
                 .filter(|_| self.connection == request.connection),
         };
         if goes_on && heard_at.is_none() {
-            // The two ends count differently, so this session would never renew the lease again.
+            // The two sides disagree on the response count, so this session could never renew the
+            // lease.
             self.session = None;
         }
         self.heard_at = self.heard_at.max(heard_at);
@@ -172,41 +183,41 @@ impl Progress {
         self.has_left = false;
         if !goes_on {
             let opened = request.session.filter(|_| may_open);
-            self.session = opened.map(|session| Serving::new(now, session.id, request));
+            self.session = opened.map(|session| LeaderSession::new(now, session.id, request));
         }
     }
 
-    /// Whether it has fetched in the last `ms`.
+    /// Returns whether the replica fetched within the last `ms` milliseconds.
     pub(crate) fn has_fetched_within(&self, now: Instant, ms: u64) -> bool {
         self.last_fetch.is_some_and(|at| now.ms_since(at) < ms)
     }
 
-    /// The same, and its connection is still open.
-    pub(crate) fn is_there(&self, now: Instant, ms: u64) -> bool {
+    /// Returns whether the replica fetched within the last `ms` milliseconds and is still
+    /// connected.
+    pub(crate) fn is_live(&self, now: Instant, ms: u64) -> bool {
         !self.has_left && self.has_fetched_within(now, ms)
     }
 
-    pub(crate) fn is_forgotten(&self, now: Instant) -> bool {
+    pub(crate) fn is_expired(&self, now: Instant) -> bool {
         let idle_ms = self.last_fetch.map_or(0, |fetched| now.ms_since(fetched));
         idle_ms > OBSERVER_SESSION_TIMEOUT_MS
     }
 }
 
-/// Replicas that fetch without being voters; at most [`OBSERVERS_MAX`].
+/// The replication progress of non-voting replicas, limited by [`OBSERVERS_MAX`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observers {
     by_key: BTreeMap<ReplicaKey, Progress>,
-    /// How many pipeline their Fetches, and when that was counted.
+    /// An estimate of how many observers pipeline their Fetches.
     pipelining: usize,
     counted_at: Option<Instant>,
 }
 
 impl Observers {
-    /// The entry of `key`, made if there is room for it.
+    /// Returns the progress of observer `key`, creating it unless the table is full.
     pub(crate) fn track(&mut self, now: Instant, key: ReplicaKey) -> Option<&mut Progress> {
         if !self.by_key.contains_key(&key) && self.by_key.len() >= OBSERVERS_MAX {
-            self.by_key
-                .retain(|_, progress| !progress.is_forgotten(now));
+            self.by_key.retain(|_, progress| !progress.is_expired(now));
             if self.by_key.len() >= OBSERVERS_MAX {
                 return None;
             }
@@ -214,8 +225,8 @@ impl Observers {
         Some(self.by_key.entry(key).or_insert_with(|| Progress::new(key)))
     }
 
-    /// Whether another may pipeline its Fetches: so few do that together they leave others room to
-    /// wait. They are counted now and then, those that are gone left out.
+    /// Returns whether another observer may pipeline its Fetches. The limit leaves capacity for
+    /// other observers' parked Fetches. A periodic recount drops idle observers.
     pub(crate) fn let_pipeline(&mut self, now: Instant) -> bool {
         if self
             .counted_at
@@ -231,12 +242,12 @@ impl Observers {
         self.pipelining <= PIPELINING_MAX
     }
 
-    /// A voter that is none any more.
+    /// Starts tracking a former voter as an observer.
     pub(crate) fn insert(&mut self, progress: Progress) {
         self.by_key.insert(progress.key, progress);
     }
 
-    /// An observer becomes a voter.
+    /// Removes and returns the progress of an observer that is being promoted.
     pub(crate) fn remove(&mut self, key: ReplicaKey) -> Option<Progress> {
         self.by_key.remove(&key)
     }
@@ -249,10 +260,10 @@ impl Observers {
         self.by_key.get_mut(&key)
     }
 
-    /// Those that are not forgotten, ascending.
+    /// Returns the observers that have not expired, ordered by key.
     pub(crate) fn active(&self, now: Instant) -> impl Iterator<Item = &Progress> {
         let all = self.by_key.values();
-        all.filter(move |progress| !progress.is_forgotten(now))
+        all.filter(move |progress| !progress.is_expired(now))
     }
 }
 
@@ -287,7 +298,8 @@ mod tests {
         assert_eq!(progress.last_caught_up, Some(ms(27)));
     }
 
-    /// Conformance 135.
+    /// Conformance 135. Checks that the number of tracked observers is limited, and that idle
+    /// observers expire to free up entries.
     #[test]
     fn observers_are_bounded_and_idle_ones_make_room() {
         let mut observers = Observers::default();

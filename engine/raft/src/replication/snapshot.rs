@@ -1,12 +1,15 @@
-//! Snapshots (KIP-630): a leader names its newest one to a replica whose log ends before its own
-//! begins. The replica loads it piece by piece and goes on behind it.
+//! Snapshot transfer (KIP-630).
 //!
-//! The core knows the ends of snapshots, never their bytes. Whoever drives it stores each piece,
-//! and says when the whole snapshot is durable. Only then does it replace the log.
+//! If a follower's log ends before the leader's starts, the leader responds to its Fetch with the
+//! id of the newest snapshot. The follower downloads it in chunks, and then fetches the records
+//! that follow it.
 //!
-//! A replica whose own snapshot is damaged loads another one beside its log. It asks with the epoch
-//! [`ANY_EPOCH`], which means: the newest snapshot, if it ends at this offset or later. A node that
-//! has none makes one. Kafka's nodes and release 0.2.0 respond that they have no such snapshot.
+//! Raft only knows the ids and sizes of snapshots. The driver stores each chunk and reports when
+//! the whole snapshot is durable. Only then is the log replaced.
+//!
+//! A replica with a damaged snapshot downloads another one and keeps its log. It requests
+//! [`ANY_EPOCH`], which means the newest snapshot that ends at or after the given offset. A node
+//! that has none creates one. Kafka nodes and release 0.2.0 respond with `SNAPSHOT_NOT_FOUND`.
 
 use crate::error_code::ErrorCode;
 use crate::membership::VoterChangeError;
@@ -22,75 +25,79 @@ use crate::requests::RequestKind;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Peer};
 use alloc::vec::Vec;
 
-/// No log reaches it.
+/// The upper bound for plausible snapshot offsets. No real log reaches it.
 const OFFSET_LIMIT: i64 = i64::MAX / 2;
 
-/// In the id of a snapshot that is asked for: any snapshot will do that reaches the offset.
+/// A wildcard epoch in a FetchSnapshot request. At position 0, it matches the newest snapshot that
+/// ends at or after the requested offset. At later positions, the end offset must match exactly.
 #[doc(hidden)]
 pub const ANY_EPOCH: Epoch = Epoch(-1);
 
-/// A whole snapshot on the disk.
+/// A complete snapshot on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredSnapshot {
-    /// Its end offset (exclusive), and the epoch of the last record before it.
+    /// The snapshot's end offset (exclusive) and the epoch of its last record.
     pub id: OffsetAndEpoch,
-    /// Bytes of the file.
+    /// The size of the snapshot file, in bytes.
     pub size: u64,
 }
 
-/// A snapshot that a follower loads.
+/// A follower's snapshot download in progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Loading {
     id: OffsetAndEpoch,
-    /// Bytes that are stored.
+    /// The number of bytes stored so far.
     position: u64,
-    /// A piece is on its way to the disk.
+    /// Whether a chunk is being written to disk.
     is_storing: bool,
-    /// The log stays as it is: the snapshot only replaces its beginning.
-    is_beside: bool,
-    /// A Fetch is next, so that the follower keeps up meanwhile.
+    /// Whether the local log already reaches the snapshot, so that it is kept and replication
+    /// continues during the download.
+    keeps_log: bool,
+    /// Whether the next request should be a Fetch, so that the follower keeps up during the
+    /// download.
     fetches_next: bool,
 }
 
 impl Loading {
-    fn new(id: OffsetAndEpoch, is_beside: bool) -> Self {
+    fn new(id: OffsetAndEpoch, keeps_log: bool) -> Self {
         Self {
             id,
             position: 0,
             is_storing: false,
-            is_beside,
+            keeps_log,
             fetches_next: false,
         }
     }
 }
 
 impl Raft {
-    /// Says which snapshots are on the disk, ascending. Leaders name the last one.
+    /// Sets the list of snapshots on disk, oldest first. A leader offers the last one to its
+    /// followers.
     pub fn know_snapshots(&mut self, snapshots: &[StoredSnapshot]) {
         self.snapshots.clear();
         self.snapshots.extend_from_slice(snapshots);
         self.log.set_snapshot(self.newest_snapshot());
     }
 
-    /// Says the epoch of the record before the log. To be called before the first input, if the log
-    /// does not begin at offset 0.
+    /// Sets the epoch of the record before the log start. Call this before the first input if the
+    /// log does not start at offset 0.
     pub fn know_start_epoch(&mut self, epoch: Epoch) {
         self.log.set_start_epoch(epoch);
     }
 
-    /// The newest snapshot on the disk.
+    /// Returns the id of the newest snapshot on disk.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<OffsetAndEpoch> {
         self.snapshots.last().map(|snapshot| snapshot.id)
     }
 
-    /// The first offset of the log and the epoch of the record before it.
+    /// Returns the log start offset and the epoch of the preceding record.
     #[must_use]
     pub fn log_start(&self) -> OffsetAndEpoch {
         self.log.start_position()
     }
 
-    /// Where the log of the leader begins, if this follower knows it.
+    /// Returns the leader's log start offset as last reported to this follower, or 0 if unknown.
     #[must_use]
     pub fn leader_log_start(&self) -> Offset {
         match &self.state {
@@ -99,42 +106,44 @@ impl Raft {
         }
     }
 
-    /// The log begins at `start` now. A snapshot holds what was before.
+    /// Reports that the records before `start` were deleted, because a snapshot covers them.
     ///
     /// # Panics
-    /// If the log never reached it.
+    /// Panics if `start` is beyond the flushed offset.
     pub fn on_log_trimmed(&mut self, start: OffsetAndEpoch) {
         self.log.trim(start);
     }
 
-    /// The snapshot that this follower loads, and how many bytes of it are stored.
+    /// Returns the snapshot that this follower is downloading, and the number of bytes stored so
+    /// far.
     #[must_use]
     pub fn loading_snapshot(&self) -> Option<(OffsetAndEpoch, u64)> {
         let loading = self.loading()?;
         Some((loading.id, loading.position))
     }
 
-    /// Has a follower load the newest snapshot of its leader, if that has shortened its log. The
-    /// own log stays.
+    /// Makes a follower download the leader's newest snapshot, if the leader has trimmed its log.
+    /// The local log is kept if it reaches the end of that snapshot.
     pub fn look_for_snapshot(&mut self) {
         if let State::Follower(follower) = &mut self.state {
             follower.wants_snapshot = true;
         }
-        // The question cannot be asked within a session.
-        if self.question_for_snapshot().is_some() {
+        // The snapshot id cannot be requested within a pipelining session.
+        if self.snapshot_probe_position().is_some() {
             self.end_session();
         }
     }
 
-    /// Whether damaged snapshots are repaired. Only a mutant says no.
+    /// Returns whether damaged snapshots should be repaired. Always `true` unless the simulator
+    /// injects a bug.
     #[doc(hidden)]
     #[must_use]
     pub fn repairs_snapshots(&self) -> bool {
         !self.is_mutant(Mutant::SnapshotNeverRepaired)
     }
 
-    /// Has a follower load a snapshot that reaches its log, because its own is damaged. The log
-    /// stays, so the follower forgets nothing that it has acknowledged.
+    /// Makes a follower download a replacement for its damaged snapshot. The log is kept, so no
+    /// acknowledged record is lost.
     #[doc(hidden)]
     pub fn replace_snapshot(&mut self, now: Instant, out: &mut Outputs) {
         let any = OffsetAndEpoch::new(self.log.start(), ANY_EPOCH);
@@ -147,7 +156,8 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// The offset up to which another replica needs a snapshot that this one does not have yet.
+    /// Returns the minimum end offset of a snapshot that a peer has requested and this replica has
+    /// yet to create.
     #[doc(hidden)]
     #[must_use]
     pub fn wanted_snapshot(&self) -> Option<Offset> {
@@ -155,11 +165,14 @@ impl Raft {
         self.wanted_snapshot.filter(|end| newest < Some(*end))
     }
 
-    /// Writes the record that names the voters once more, for whatever else the log says in it. If
-    /// the log is to lose records, each replica must be able to go on from a snapshot.
+    /// Appends the current voters record again, so that the driver can update other data stored in
+    /// it.
+    ///
+    /// If `loses_records` is set, the log is going to be trimmed, and every replica must support
+    /// snapshots.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Returns why the record cannot be appended now. Nothing is appended in that case.
     pub fn repeat_voters(
         &mut self,
         now: Instant,
@@ -177,7 +190,7 @@ impl Raft {
         Ok(offset)
     }
 
-    /// Those that have not said that they can go on from a snapshot.
+    /// Returns the replicas that have not reported support for snapshots.
     fn replicas_without_snapshots(&self, now: Instant) -> Vec<NodeId> {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
@@ -205,7 +218,7 @@ impl Raft {
 
     // ---- at the leader -------------------------------------------------------------------------
 
-    /// A replica asks for a piece of a snapshot. The order of the checks is Kafka's
+    /// Handles a FetchSnapshot request. The checks run in the same order as in Kafka
     /// (`KafkaRaftClient.handleFetchSnapshotRequest`).
     pub(crate) fn on_fetch_snapshot(
         &mut self,
@@ -218,8 +231,8 @@ impl Raft {
             self.on_newer_epoch_outside(now, request.current_leader_epoch, out);
         }
         let stored = self.find_snapshot(request);
-        // A node that repairs its snapshot before its start is no replica yet. Any node may serve
-        // it, because a snapshot holds only committed records.
+        // A node that repairs its snapshot before startup has no replica id. Any node may serve it,
+        // because a snapshot holds only committed records.
         let asks_anybody = request.id.epoch == ANY_EPOCH && request.replica.id < 0;
         let size = stored.map(|stored| stored.size);
         let position = u64::try_from(request.position).ok();
@@ -280,7 +293,7 @@ impl Raft {
         self.snapshots.iter().rfind(fits).copied()
     }
 
-    /// Who loads a snapshot has not left its leader. It acknowledges nothing.
+    /// Counts a FetchSnapshot request as contact with the replica, but not as an acknowledgement.
     fn on_snapshot_asked_for(&mut self, now: Instant, request: &FetchSnapshotRequest) {
         let is_voter = self.voters().contains(request.replica);
         let State::Leader(leader) = &mut self.state else {
@@ -296,7 +309,8 @@ impl Raft {
 
     // ---- at a follower -------------------------------------------------------------------------
 
-    /// The leader has named a snapshot instead of records. Whether that was of any use.
+    /// Handles a Fetch response that refers to a snapshot instead of carrying records. Returns
+    /// whether a download was started.
     pub(crate) fn on_snapshot_named(
         &mut self,
         id: OffsetAndEpoch,
@@ -309,21 +323,26 @@ impl Raft {
             self.conflict("the leader names an impossible snapshot", Some(from), out);
             return false;
         }
-        let is_beside = self.log.covers(id);
-        // One that stands ahead of the log is loaded again: a crash came between the two.
-        let has_it = is_beside && self.newest_snapshot() == Some(id);
+        let keeps_log = self.log.covers(id);
+        // A stored snapshot that is ahead of the log is downloaded again, because the node crashed
+        // before replacing its log.
+        let has_it = keeps_log && self.newest_snapshot() == Some(id);
         let start = self.log.start();
-        let is_damaged = self.damaged.is_some_and(|range| range.first < start);
-        // One that ends before the log would leave a gap, or replace committed records.
+        let is_damaged = self
+            .damaged_records()
+            .is_some_and(|range| range.first < start);
+        // A snapshot that ends before the log start would leave a gap, or replace committed
+        // records.
         let is_needless = has_it && !is_damaged || id.offset < start;
         if let State::Follower(follower) = &mut self.state {
             follower.wants_snapshot = false;
-            follower.loading = (!is_needless).then(|| Loading::new(id, is_beside));
+            follower.loading = (!is_needless).then(|| Loading::new(id, keeps_log));
         }
         !is_needless
     }
 
-    /// Asks the leader for the next piece. Whether there is nothing else to be asked for now.
+    /// Requests the next snapshot chunk if one is due. Returns `true` if the download prevents
+    /// sending a Fetch now.
     pub(crate) fn load_snapshot(&mut self, now: Instant, leader: &Peer, out: &mut Outputs) -> bool {
         let request = FetchSnapshotRequest {
             replica: self.config.local,
@@ -340,7 +359,7 @@ impl Raft {
         let Some(loading) = &mut follower.loading else {
             return false;
         };
-        let may_fetch = loading.is_beside && (loading.fetches_next || loading.is_storing);
+        let may_fetch = loading.keeps_log && (loading.fetches_next || loading.is_storing);
         if loading.is_storing || may_fetch || !is_ready {
             loading.fetches_next &= !(may_fetch && is_ready);
             return !may_fetch;
@@ -361,14 +380,15 @@ impl Raft {
         true
     }
 
-    /// Whether a Fetch may wait at the leader: not while a snapshot is loaded beside it.
+    /// Returns whether the leader may hold this replica's Fetch while it waits for new records.
+    /// This is not allowed during a snapshot download.
     pub(crate) fn may_wait(&self) -> bool {
         self.loading().is_none()
     }
 
-    /// The question for the newest snapshot of the leader: who has nothing is told of it. `None` if
-    /// nobody wants to know, or the leader has all its log.
-    pub(crate) fn question_for_snapshot(&self) -> Option<OffsetAndEpoch> {
+    /// Returns the fetch position of an empty log, which makes the leader respond with its newest
+    /// snapshot. Returns `None` if no snapshot is wanted or the leader's log is untrimmed.
+    pub(crate) fn snapshot_probe_position(&self) -> Option<OffsetAndEpoch> {
         let State::Follower(follower) = &self.state else {
             return None;
         };
@@ -376,7 +396,7 @@ impl Raft {
         (wants && follower.leader_log_start > Offset(0)).then(OffsetAndEpoch::default)
     }
 
-    /// The response to a request for a piece, in this epoch, while following.
+    /// Handles a FetchSnapshot response of the current epoch.
     pub(crate) fn on_snapshot_response(
         &mut self,
         now: Instant,
@@ -391,7 +411,7 @@ impl Raft {
         match response.error {
             ErrorCode::NONE => {}
             ErrorCode::SNAPSHOT_NOT_FOUND => {
-                // There is a newer one by now.
+                // The leader has probably replaced the snapshot with a newer one.
                 self.stop_loading();
                 // An older release names its snapshot only in the response to a Fetch.
                 if loading.id.epoch == ANY_EPOCH {
@@ -408,7 +428,7 @@ impl Raft {
             }
         }
         self.on_leader_contact(now);
-        self.on_vouched(now);
+        self.on_holders_confirmed(now);
         if loading.id.epoch == ANY_EPOCH {
             let is_usable = response.id.epoch > ANY_EPOCH && response.id.offset >= self.log.start();
             // The log catches up first. The snapshot is then asked for again.
@@ -444,7 +464,8 @@ impl Raft {
         });
     }
 
-    /// The snapshot `id` is stored up to `position`. Ignored if it is not loaded any more.
+    /// Reports that snapshot `id` is stored up to byte `position`. The report is ignored if the
+    /// download was abandoned.
     pub fn on_snapshot_stored(
         &mut self,
         now: Instant,
@@ -462,8 +483,8 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// All of a snapshot is on the disk, and it is sound. `voters`: what it says of them. Call
-    /// [`Self::know_snapshots`] first.
+    /// Reports that snapshot `id` is completely stored and verified. `voters` is the snapshot's
+    /// voter set. Call [`Self::know_snapshots`] first.
     pub fn on_snapshot_loaded(
         &mut self,
         now: Instant,
@@ -485,7 +506,7 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// What the leader sends is no sound snapshot, or cannot be stored.
+    /// Aborts the download of snapshot `id`, because it is corrupt or cannot be stored.
     pub fn on_snapshot_refused(&mut self, now: Instant, id: OffsetAndEpoch, out: &mut Outputs) {
         if self.loading().is_some_and(|loading| loading.id == id) {
             self.stop_loading();
@@ -496,8 +517,7 @@ impl Raft {
         self.settle(now, out);
     }
 
-    /// A snapshot takes the place of the whole log. What is known to be committed is never given up
-    /// for one that ends before it.
+    /// Replaces the whole log with a snapshot, unless that would discard committed records.
     fn replace_log(
         &mut self,
         id: OffsetAndEpoch,
@@ -528,7 +548,7 @@ impl Raft {
         }
     }
 
-    /// The snapshot that a Fetch gets.
+    /// Builds a Fetch response that directs the fetcher to snapshot `id`.
     pub(crate) fn snapshot_response(&self, id: OffsetAndEpoch) -> FetchResponse {
         FetchResponse {
             snapshot: Some(id),
@@ -538,7 +558,8 @@ impl Raft {
 }
 
 impl LogView {
-    /// Whether this log has the records before a snapshot, so that it can go on as it is.
+    /// Returns whether this log reaches the end of snapshot `id` in the same epoch, so that it need
+    /// not be replaced.
     pub(crate) fn covers(&self, id: OffsetAndEpoch) -> bool {
         let end = self.end_offset_for_epoch(id.epoch);
         end.epoch == id.epoch && end.offset >= id.offset

@@ -1,8 +1,7 @@
-//! Candidate: stands for election in a new epoch, its own vote given.
+//! The Candidate role: the replica has voted for itself in a new epoch and asks for votes.
 //!
-//! Its Vote requests leave once its own vote is durable. A lost election is followed by another
-//! pre-vote after a pause that doubles each time (KIP-595, binary exponential backoff); Kafka waits
-//! out the election timer.
+//! Vote requests are sent once its own vote is durable. After a lost election it starts another
+//! pre-vote with exponential backoff (KIP-595), whereas Kafka waits for the election timeout.
 
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Outputs};
@@ -12,29 +11,29 @@ use crate::requests::backoff_ms;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
 
-/// What only a candidate has.
+/// The state specific to the Candidate role.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
-    /// When it asked for votes.
-    stood_at: Instant,
-    /// When to give this election up.
+    /// The time at which the candidacy started.
+    started_at: Instant,
+    /// The time at which this election is abandoned.
     pub(crate) election_deadline: Instant,
     pub(crate) tally: Tally,
-    /// The refusals of a majority have been acted on.
+    /// Whether the election is lost and a retry has been scheduled.
     lost: bool,
-    /// Voters that are still to be told that this candidate shuts down.
-    pub(crate) untold: Vec<NodeId>,
+    /// The voters that have yet to be notified that this candidate is shutting down.
+    pub(crate) unnotified: Vec<NodeId>,
 }
 
 impl Raft {
-    /// Raises the epoch and votes for itself. A quorum of one is won at once.
+    /// Starts an election in a new epoch and votes for this replica. A sole voter wins immediately.
     pub(crate) fn become_candidate(
         &mut self,
         now: Instant,
         reason: &'static str,
         out: &mut Outputs,
     ) {
-        let Some(epoch) = self.epoch_to_stand_in(now, out) else {
+        let Some(epoch) = self.candidate_epoch(now, out) else {
             self.leave_prospective(now, "there is no epoch left", out);
             return;
         };
@@ -48,18 +47,19 @@ impl Raft {
         self.maybe_win(now, out);
     }
 
-    /// A fresh candidacy, its timer running.
+    /// Creates the state for a new candidacy, with a random election deadline.
     pub(crate) fn new_candidate(&mut self, now: Instant) -> Candidate {
         Candidate {
-            stood_at: now,
+            started_at: now,
             election_deadline: self.random_election_deadline(now),
             tally: self.new_tally(),
             lost: false,
-            untold: Vec::new(),
+            unnotified: Vec::new(),
         }
     }
 
-    /// Takes the response of a voter. A vote that was given is not taken back.
+    /// Counts a voter's response. A response that contradicts an earlier one is reported as a
+    /// conflict and ignored.
     pub(crate) fn count_vote(
         &mut self,
         now: Instant,
@@ -86,7 +86,7 @@ impl Raft {
         self.maybe_lose(now);
     }
 
-    /// Becomes leader if a majority has granted. Also for a candidate that was restored.
+    /// Becomes leader if this candidate has enough votes.
     pub(crate) fn maybe_win(&mut self, now: Instant, out: &mut Outputs) {
         if let State::Candidate(state) = &self.state
             && state.tally.is_won()
@@ -96,28 +96,30 @@ impl Raft {
         }
     }
 
-    /// A candidate that shuts down tells those whose votes it has asked for, so that they need not
-    /// wait for it (KIP-595, EndQuorumEpoch).
+    /// Withdraws the candidacy at shutdown, and schedules a notification so that the voters do not
+    /// wait for it (KIP-595, EndQuorumEpoch). Does nothing while the candidate's own vote is not
+    /// durable, because no Vote request has been sent yet.
     pub(crate) fn withdraw(&mut self) {
         let others: Vec<NodeId> = self.other_voters().collect();
         if let State::Candidate(state) = &mut self.state
             && self.election.is_durable()
         {
-            state.untold = others;
+            state.unnotified = others;
             self.requests.reset();
         }
     }
 
-    /// Whether a voter has yet to hear that this candidate shuts down. Each is told once.
+    /// Returns whether this candidate is still notifying voters of its withdrawal. Each
+    /// notification is attempted once.
     pub(crate) fn is_withdrawing(&self) -> bool {
         match &self.state {
-            State::Candidate(state) => !state.untold.is_empty() || self.requests.is_awaiting(),
+            State::Candidate(state) => !state.unnotified.is_empty() || self.requests.is_awaiting(),
             _ => false,
         }
     }
 
-    /// The candidate of this epoch, who may have this replica's vote, has given up: stand soon, at
-    /// random.
+    /// Schedules an election after a short random delay, because this epoch's candidate has
+    /// withdrawn.
     pub(crate) fn on_candidate_withdrew(&mut self, now: Instant) {
         let pause = 1 + self.rng.below(self.config.election_backoff_max_ms);
         if self.leader_id().is_none()
@@ -128,8 +130,8 @@ impl Raft {
         }
     }
 
-    /// Stands again soon if those that are there have voted for others. Not to wait for the
-    /// response of a dead leader is what makes a split vote cheap.
+    /// Schedules a retry if the reachable voters can no longer elect this candidate. Not waiting
+    /// for dead voters resolves split votes quickly.
     pub(crate) fn maybe_lose(&mut self, now: Instant) {
         let least_ms = self.least_pause_ms();
         let waits_for_winner = !self.is_mutant(Mutant::SlowVotesIgnored);
@@ -147,9 +149,9 @@ impl Raft {
             self.lost_elections,
             &mut self.rng,
         );
-        // A winner saves its leadership next, which takes about as long as the votes took. The rest
-        // is at random, or two candidates that split the votes would meet again.
-        let winner_ms = u64::from(waits_for_winner) * now.ms_since(state.stood_at);
+        // Give a winner time to persist its leadership, which takes about as long as the votes did.
+        // The random part keeps two candidates from splitting the vote again.
+        let winner_ms = u64::from(waits_for_winner) * now.ms_since(state.started_at);
         let again = now.plus_ms(winner_ms + 1 + self.rng.below(pause.max(least_ms)));
         state.election_deadline = state.election_deadline.min(again);
     }

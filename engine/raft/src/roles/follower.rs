@@ -1,55 +1,59 @@
-//! Follower: fetches from the leader of its epoch, appends what it sends, and cuts its own log
-//! where it diverges. An observer does the same and never stands for election.
+//! The Follower role: the replica fetches from its leader, appends the records, and truncates its
+//! log where it diverges. Observers follow in the same way, but never start elections.
 //!
-//! The next Fetch acknowledges, so it leaves only when the log is flushed (see `sends`). Whatever a
-//! leader responds, nothing below the known high watermark is ever cut.
+//! A Fetch acknowledges everything below its offset, so it only ever carries a flushed offset (see
+//! `sends`). No response can make the follower truncate below the known high watermark.
 
-use crate::election::early::Early;
-use crate::election::silence::Watch;
+use crate::election::early::EarlyPreVote;
+use crate::election::failure_detector::SilenceTimer;
 use crate::error_code::ErrorCode;
-use crate::identity::stamp::Mismatch;
+use crate::identity::stamp::{Mismatch, Stamp};
+use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, CleanupProgress, FetchResponse, Lag};
 use crate::mutant::Mutant;
 use crate::output::{ElectionState, Output, Outputs};
 use crate::raft::{Raft, State};
 use crate::replication::log_view::LogView;
-use crate::replication::pipeline::Following as Session;
+use crate::replication::pipeline::FollowerSession;
 use crate::replication::snapshot::Loading;
 use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
-/// One batch holds at most as many records as an int32 delta can number.
+/// The maximum number of records in a batch, limited by the 32-bit offset delta.
 const BATCH_RECORDS_MAX: i64 = i32::MAX as i64;
 
-/// What only a follower has.
+/// The state specific to the Follower role.
 #[derive(Clone, Debug)]
 pub(crate) struct Follower {
-    /// When the leader counts as lost: a voter stands for election, an observer grants pre-votes.
+    /// The time at which the fetch timeout expires. A voter then starts a pre-vote, and an observer
+    /// starts granting them.
     pub(crate) fetch_deadline: Instant,
-    /// A Fetch has succeeded since this leader is followed: no pre-votes against it any more.
+    /// Whether a Fetch from this leader has succeeded. If so, pre-votes are refused while the
+    /// leader is alive.
     pub(crate) has_fetched: bool,
-    /// The leader has resigned this epoch. Pre-votes are granted from then on, and its responses do
-    /// not put off the election.
+    /// Whether the leader has resigned. If so, pre-votes are granted, and its responses no longer
+    /// restart the fetch timer.
     pub(crate) leader_resigned: bool,
-    /// The election was put off since the leader last gave a sign of life (see `full_disk`).
-    pub(crate) has_put_off: bool,
-    /// What it makes of a leader that may be dead.
-    pub(crate) early: Early,
-    pub(crate) watch: Watch,
-    /// What this leader last said its high watermark was; it can only rise.
+    /// Whether this follower has already postponed an election because its disk is full. It does so
+    /// only once after each contact with the leader.
+    pub(crate) has_postponed: bool,
+    /// The state for starting an early pre-vote if the leader appears dead.
+    pub(crate) early: EarlyPreVote,
+    pub(crate) watch: SilenceTimer,
+    /// The high watermark last reported by this leader. It never decreases.
     pub(crate) leader_high_watermark: Option<Offset>,
-    /// An observer's: how far behind it was, and when the leader said so.
+    /// The lag that the leader last reported to this observer, and the time of the report.
     pub(crate) lag: Option<(Instant, Lag)>,
-    /// Its Fetches, if the leader lets it pipeline them.
-    pub(crate) session: Option<Session>,
-    /// The session that the Fetch in flight offers.
+    /// The pipelined Fetch session, if the leader accepted one.
+    pub(crate) session: Option<FollowerSession>,
+    /// The id of the pipelining session offered by the Fetch in flight.
     pub(crate) offered_session: Option<i64>,
-    /// The snapshot that it loads.
+    /// The snapshot download in progress, if any.
     pub(crate) loading: Option<Loading>,
-    /// It wants to load the newest snapshot of the leader beside its log.
+    /// Whether to download the leader's newest snapshot while keeping the local log.
     pub(crate) wants_snapshot: bool,
-    /// Where the log of the leader begins, as that last said.
+    /// The log start offset last reported by the leader.
     pub(crate) leader_log_start: Offset,
-    /// What the leader has removed, as it last said.
+    /// The retention and compaction progress last reported by the leader.
     pub(crate) leader_cleanup: Option<CleanupProgress>,
 }
 
@@ -59,9 +63,9 @@ impl Follower {
             fetch_deadline,
             has_fetched: false,
             leader_resigned: false,
-            has_put_off: false,
-            early: Early::default(),
-            watch: Watch::default(),
+            has_postponed: false,
+            early: EarlyPreVote::default(),
+            watch: SilenceTimer::default(),
             leader_high_watermark: None,
             lag: None,
             session: None,
@@ -73,7 +77,7 @@ impl Follower {
         }
     }
 
-    /// When to stand for election, or to ask whether it would be won.
+    /// Returns the time at which this follower starts a pre-vote.
     pub(crate) fn next_deadline(&self) -> Instant {
         let early = self.early.deadline.unwrap_or(self.fetch_deadline);
         early.min(self.fetch_deadline)
@@ -97,7 +101,7 @@ impl Raft {
             .flatten();
         let fetch_deadline = now.plus_ms(self.config.fetch_timeout_ms);
         self.lost_elections = 0;
-        self.judge_heir(now, Some(leader_id));
+        self.check_transfer_outcome(now, Some(leader_id));
         let next = ElectionState {
             epoch,
             leader_id: Some(leader_id),
@@ -107,16 +111,20 @@ impl Raft {
         self.enter(state, next, Some(endpoint), reason, out);
     }
 
-    /// The leader gave a sign of life: a Fetch succeeded, its response is arriving, or a
-    /// BeginQuorumEpoch came. A leader that responds with errors serves nobody: an error restarts
-    /// no timer.
+    /// Restarts the timers that wait for the leader, after a BeginQuorumEpoch or a successful or
+    /// still arriving response to a Fetch or FetchSnapshot. The fetch timer is not restarted if the
+    /// leader has resigned.
+    ///
+    /// Most errors do not count as contact, because a leader that only returns errors should be
+    /// replaced.
     pub(crate) fn on_leader_contact(&mut self, now: Instant) {
         if self.restart_fetch_timer(now) {
             self.discovery.leader_heard_at = now;
         }
     }
 
-    /// Returns whether this replica still waits for its leader.
+    /// Restarts the fetch timer. Returns `false` if this replica is not a follower or its leader
+    /// has resigned.
     fn restart_fetch_timer(&mut self, now: Instant) -> bool {
         self.end_silence(now);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
@@ -124,15 +132,15 @@ impl Raft {
             && !follower.leader_resigned
         {
             follower.fetch_deadline = now.plus_ms(fetch_timeout_ms);
-            follower.has_put_off = false;
-            follower.early = Early::default();
+            follower.has_postponed = false;
+            follower.early = EarlyPreVote::default();
             return true;
         }
         false
     }
 
-    /// The leader resigns: stand for election after the pause that this replica's place among the
-    /// preferred successors gives (Kafka `KafkaRaftClient.endEpochElectionBackoff`).
+    /// Schedules an election after the leader resigned. The delay depends on this replica's rank
+    /// among the preferred successors (Kafka `KafkaRaftClient.endEpochElectionBackoff`).
     pub(crate) fn on_leader_resigned(&mut self, now: Instant, preferred: &[ReplicaKey]) {
         let place = preferred.iter().position(|key| {
             key.id == self.local_id()
@@ -141,7 +149,7 @@ impl Raft {
         });
         let max_ms = self.config.election_backoff_max_ms;
         let pause = match preferred {
-            // It died and is back: there is no order, and nobody to wait for.
+            // A restarted leader names no successors, so there is nobody to wait for.
             [] => self.rng.below(self.config.election_early_jitter_ms + 1),
             _ => successor_backoff_ms(place, preferred.len(), max_ms),
         };
@@ -155,14 +163,15 @@ impl Raft {
         }
     }
 
-    /// A replica with a shorter log asked for this one's pre-vote after the leader resigned or
-    /// died. It cannot win without this one, so this one need not wait for its turn.
+    /// Starts this replica's pending election immediately, because a replica with a shorter log
+    /// asked for a pre-vote after the leader resigned or died. Waiting for that replica would be
+    /// pointless.
     pub(crate) fn hurry_after_shorter_log(&mut self, now: Instant) {
         match &mut self.state {
             State::Follower(follower) => {
                 if follower.leader_resigned {
                     follower.fetch_deadline = follower.fetch_deadline.min(now);
-                    follower.has_put_off = true;
+                    follower.has_postponed = true;
                 }
                 if follower.early.deadline.is_some()
                     || follower.watch.is_silent && self.voter_without_pre_vote.is_none()
@@ -170,7 +179,7 @@ impl Raft {
                     follower.early.deadline = Some(now);
                 }
             }
-            State::Resigned(resigned) if !resigned.gives_way => {
+            State::Resigned(resigned) if !resigned.defers_to_successors => {
                 resigned.election_deadline = resigned.election_deadline.min(now);
                 resigned.is_hurried = true;
             }
@@ -178,23 +187,25 @@ impl Raft {
         }
     }
 
-    /// The response to a Fetch, in this epoch, while following. `from` need not be the leader.
+    /// Handles a Fetch response of the current epoch as a follower. `from` need not be the leader.
     pub(crate) fn take_fetch_response(
         &mut self,
         now: Instant,
         from: NodeId,
         response: &FetchResponse,
         batches: &[BatchMeta],
+        voters: &[VotersRecord],
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
         let is_of_leader = response.leader.leader_id == self.leader_id()
             && (self.leader_id() == Some(from) || response.error.is_none());
         if !is_of_leader {
             self.end_session();
-            self.requests.knew_nothing(now, from, &mut self.rng);
+            self.requests.back_off_briefly(now, from, &mut self.rng);
             return;
         }
-        self.expect_responses(false);
+        self.expect_responses(false, stamp);
         if !response.error.is_none() {
             self.end_session();
             self.on_fetch_refused(now, from, response.error, out);
@@ -203,12 +214,13 @@ impl Raft {
         if self.leader_id() == Some(from) {
             self.on_leader_contact(now);
         } else {
-            // The leader responds only as a bootstrap server, and snapshots need its own address.
+            // The leader was reached only as a bootstrap server. Discovery continues, because
+            // snapshots need the leader's own address.
             self.restart_fetch_timer(now);
         }
-        self.on_vouched(now);
-        self.on_leader_stamp(response);
-        (self.was_sent_back, self.is_cut_off) = (false, false);
+        self.on_holders_confirmed(now);
+        self.on_leader_stamp(response, stamp);
+        (self.has_abandoned_pre_vote, self.is_cut_off) = (false, false);
         if !self.join_epoch() {
             self.end_session();
             self.requests.failed(now, from, &mut self.rng);
@@ -229,9 +241,9 @@ impl Raft {
         let taken = match response.diverging {
             Some(diverging) => self.on_diverging(now, diverging, from, out),
             None if self.is_gap(batches) && !self.appends_gap(batches) => true,
-            None => self.on_records(response, batches, from, out),
+            None => self.on_records(response, batches, from, voters, out),
         };
-        self.go_on_with_session(response, self.log.end() > end);
+        self.update_session(response, self.log.end() > end);
         if let State::Follower(follower) = &mut self.state {
             follower.has_fetched = true;
             follower.lag = response.lag.map(|lag| (now, lag)).or(follower.lag);
@@ -243,7 +255,7 @@ impl Raft {
                 self.current_at = Some(now);
             }
         }
-        self.expect_responses(taken && self.leader_id() == Some(from));
+        self.expect_responses(taken && self.leader_id() == Some(from), stamp);
         if taken {
             self.requests.succeeded(from);
         } else {
@@ -251,8 +263,8 @@ impl Raft {
         }
     }
 
-    /// The leader responds to a Fetch with an error of this epoch. That it does not lead (any more)
-    /// says what its EndQuorumEpoch says, which may be late or lost.
+    /// Handles an error response from the leader. An error saying that it no longer leads is
+    /// treated as a resignation, because its EndQuorumEpoch may be late or lost.
     pub(crate) fn on_fetch_refused(
         &mut self,
         now: Instant,
@@ -269,8 +281,8 @@ impl Raft {
             ErrorCode::NOT_LEADER_OR_FOLLOWER,
             ErrorCode::BROKER_NOT_AVAILABLE,
         ];
-        // The leader does not take this process for a voter (see `identity`), and the others would
-        // not elect it. It waits until the leader accepts it or is gone.
+        // The leader does not accept this process as a voter (see `identity`), and the others would
+        // not elect it. So it waits until it is accepted or the leader is gone.
         let is_not_accepted = [
             ErrorCode::INVALID_VOTER_KEY,
             ErrorCode::INCONSISTENT_VOTER_SET,
@@ -293,13 +305,14 @@ impl Raft {
         }
     }
 
-    /// Appends the batches of a response, all that fit, or none if there is anything wrong with
-    /// them.
+    /// Appends the acceptable batches of a Fetch response, and applies its high watermark. Returns
+    /// `false` if the batches were all rejected.
     fn on_records(
         &mut self,
         response: &FetchResponse,
         batches: &[BatchMeta],
         from: NodeId,
+        voters: &[VotersRecord],
         out: &mut Outputs,
     ) -> bool {
         let mut acceptable = acceptable_batches(&self.log, self.epoch(), batches);
@@ -314,7 +327,7 @@ impl Raft {
             for batch in &batches[..count] {
                 self.log.append_to(batch.end_offset, batch.epoch);
             }
-            self.adopt_fetched_voters();
+            self.adopt_fetched_voters(voters);
             out.push(Output::AppendFetched { count });
             if let Some(flushed) = self.mistaken_flush() {
                 self.log.on_flushed(self.log.generation(), flushed);
@@ -332,18 +345,18 @@ impl Raft {
         is_progress
     }
 
-    /// Takes over the voters that the appended batches name.
-    fn adopt_fetched_voters(&mut self) {
+    /// Applies the voters records contained in the batches that were just appended.
+    fn adopt_fetched_voters(&mut self, voters: &[VotersRecord]) {
         let end = self.log.end();
-        for record in core::mem::take(&mut self.fetched_voters) {
+        for record in voters {
             if record.offset < end {
-                self.voters.push(record);
+                self.voters.push(record.clone());
                 self.forget_former_voters();
             }
         }
     }
 
-    /// Follows the leader's high watermark as far as the own log reaches.
+    /// Advances the local high watermark to the leader's, capped at the local log end.
     fn on_leader_high_watermark(
         &mut self,
         high_watermark: Option<Offset>,
@@ -371,7 +384,7 @@ impl Raft {
             (Some(next), _) => {
                 follower.leader_high_watermark = Some(next);
                 let known = next.min(self.log.end());
-                // It may be told before it has any records.
+                // The local log may still be empty.
                 if known > Offset(0) {
                     self.commit_to(known, out);
                 }
@@ -379,9 +392,9 @@ impl Raft {
         }
     }
 
-    /// The leader's log parts from this one: cut back to where they may agree and ask again
-    /// (KIP-595, FetchResponse; Kafka `ReplicatedLog.truncateToEndOffset`). A cut below the high
-    /// watermark would undo what was committed: the log is kept, whoever is wrong.
+    /// Truncates a diverging log, and returns whether it did (KIP-595, FetchResponse; Kafka
+    /// `ReplicatedLog.truncateToEndOffset`). A truncation that would remove committed records is
+    /// refused.
     fn on_diverging(
         &mut self,
         now: Instant,
@@ -420,8 +433,8 @@ impl Raft {
     }
 }
 
-/// How many of the batches to append: those up to the first of a newer epoch than the leader's.
-/// `None` if they do not continue the log.
+/// Returns how many batches to append, stopping at the first one from an epoch newer than `epoch`.
+/// Returns `None` if the batches do not continue the log.
 fn acceptable_batches(log: &LogView, epoch: Epoch, batches: &[BatchMeta]) -> Option<usize> {
     let (mut end, mut last_epoch) = (log.end(), log.last_epoch());
     for (index, batch) in batches.iter().enumerate() {
@@ -438,8 +451,8 @@ fn acceptable_batches(log: &LogView, epoch: Epoch, batches: &[BatchMeta]) -> Opt
     Some(batches.len())
 }
 
-/// The pause of the successor at `place` of `count`: none for the first, then doubling up to
-/// `max_ms`, which is also for those that are not named.
+/// Returns the election delay of the successor ranked `place` out of `count`. The first has none,
+/// later ones double up to `max_ms`, and unlisted replicas wait for `max_ms`.
 fn successor_backoff_ms(place: Option<usize>, count: usize, max_ms: u64) -> u64 {
     let shift = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     match place {
@@ -501,7 +514,8 @@ mod tests {
         assert_eq!(accepted(&[batch(10, 12, 5), batch(12, 13, 4)]), None);
     }
 
-    /// Conformance 155, 284.
+    /// Conformance 155, 284. Checks that a follower drops the fetched batches starting at the first
+    /// one whose epoch is newer than its own.
     #[test]
     fn batches_are_dropped_from_the_first_of_a_newer_epoch_on() {
         let batches = [batch(10, 12, 3), batch(12, 13, 6), batch(13, 14, 6)];
@@ -509,7 +523,8 @@ mod tests {
         assert_eq!(accepted(&batches[1..]), Some(0));
     }
 
-    /// Conformance 169.
+    /// Conformance 169. Checks that the election delays of a resigned leader's successors increase
+    /// with their rank.
     #[test]
     fn successors_stand_one_after_the_other() {
         let pauses = |count| {

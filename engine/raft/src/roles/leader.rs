@@ -1,14 +1,18 @@
-//! Leader: assigns offsets and epoch to appends, serves Fetches, and raises the high watermark.
-//! The log writer in `storage` makes the appends durable.
+//! The Leader role: the replica assigns offsets to appends, serves Fetches and advances the high
+//! watermark. The log writer in `storage` makes the appends durable.
 //!
-//! It counts flushed offsets only, its own included, and commits only over a record of its own
-//! epoch. What it serves is what it has appended, flushed or not, so that the disks work at once.
+//! Only flushed offsets count towards a commit, including the leader's own, and the high watermark
+//! advances only once it covers a record of the leader's epoch. Records are served as soon as they
+//! are appended, so that the leader and its followers flush in parallel.
+//!
+//! A Fetch with nothing to return is *parked* until there are new records, the high watermark
+//! advances, or its wait time expires. A leader that gets no Fetches from a majority for the
+//! progress timeout resigns (check-quorum).
 
 use crate::config::{Appended, NotLeader};
 use crate::error_code::ErrorCode;
-use crate::handover::Transfer;
-use crate::handover::slow_disk::FlushRace;
 use crate::identity::gap::Gap;
+use crate::identity::stamp::Stamp;
 use crate::membership::change_check::Check;
 use crate::message::{FetchRequest, FetchResponse, Lag};
 use crate::mutant::Mutant;
@@ -17,119 +21,120 @@ use crate::output::{ElectionState, Output, Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
 use crate::replication::confirm::Rounds;
 use crate::replication::log_view::FetchPosition;
-use crate::replication::pipeline::Serving;
+use crate::replication::pipeline::LeaderSession;
 use crate::replication::progress::{Observers, Progress};
 use crate::replication::quorum::majority_offset;
+use crate::transfer::Transfers;
 use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 use alloc::vec::Vec;
 
-/// Fetches of observers that may wait at once; those without an id cannot be told apart. Above it
-/// one gets a response at once.
+/// The number of parked Fetches at which observers' standalone Fetches are answered immediately.
+/// The limit is global, because anonymous observers cannot be told apart.
+///
+/// A parked Fetch is one that the leader holds until it has new data or the wait expires.
 const PARKED_MAX: usize = 4096;
 
-/// A Fetch that waits for news.
+/// A Fetch request that is held until there are new records or a new high watermark.
 #[derive(Clone, Debug)]
 struct Parked {
     token: RequestToken,
     request: FetchRequest,
     deadline: Instant,
-    /// This leader's high watermark when the Fetch came. A newer one is news.
+    /// The leader's high watermark when the Fetch was parked. A higher one triggers a response.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     high_watermark: Option<Offset>,
 }
 
-/// What only a leader has.
+/// The state specific to the Leader role.
 #[derive(Clone, Debug)]
 pub(crate) struct Leader {
-    /// Log end when this epoch began. Only an offset above it may become the high watermark
-    /// (KIP-595, Fetch, step 3).
+    /// The log end offset when this epoch began. The high watermark must be above it (KIP-595,
+    /// Fetch, step 3).
     pub(crate) epoch_start: Offset,
-    /// The LeaderChange record is appended; before that there are no appends and no records.
+    /// Whether the LeaderChange record has been appended. Until then, no records are accepted or
+    /// served.
     pub(crate) has_begun: bool,
     /// Voters that granted their vote, for the LeaderChange record.
     granting: Vec<NodeId>,
-    /// Unknown until a record of this epoch is on a majority. Invariant: above `epoch_start`.
+    /// The high watermark, or `None` until a record of this epoch is committed. It is always above
+    /// `epoch_start`.
     pub(crate) high_watermark: Option<Offset>,
-    /// The other voters.
+    /// The replication progress of the other voters.
     pub(crate) voters: NodeMap<Progress>,
     pub(crate) observers: Observers,
-    /// A second process with the id of this leader, or with the directory of an observer. It has no
-    /// place of its own above, but an operator must see it.
-    pub(crate) namesake: Option<Progress>,
-    /// A voter has reported a full disk in this epoch.
+    /// A duplicate process that uses this leader's node id or an observer's directory. It is
+    /// tracked only so that operators can see it.
+    pub(crate) duplicate: Option<Progress>,
+    /// Whether any voter has reported a full disk in this epoch.
     pub(crate) has_met_full_voter: bool,
     pub(crate) rounds: Rounds,
-    /// Changes of the voters that wait for their rounds.
+    /// The voter changes that are waiting for a liveness check.
     pub(crate) checks: Vec<Check>,
-    /// When to resign for want of a majority; `None` for an only voter.
+    /// The time at which the leader resigns unless a majority fetches. `None` for a sole voter.
     pub(crate) check_quorum_deadline: Option<Instant>,
-    /// Voters that fetched since the last time they were a majority.
+    /// The voters that have fetched since the check-quorum timer was last restarted.
     pub(crate) fetched: Vec<NodeId>,
-    /// When to announce the epoch to those that do not fetch; `None` for an only voter.
+    /// The next time to send BeginQuorumEpoch to voters that are not fetching. `None` for a sole
+    /// voter.
     pub(crate) begin_deadline: Option<Instant>,
-    /// When to hand over, if the disk is full.
-    pub(crate) hand_over_deadline: Option<Instant>,
-    /// It has tried to hand over to a chosen voter since its disk was full.
-    pub(crate) has_tried_transfer: bool,
-    /// A hand-over to a chosen voter that is under way.
-    pub(crate) transfer: Option<Transfer>,
-    /// When to look for a voter that is preferred to this one; `None` if there can be none.
-    pub(crate) review_deadline: Option<Instant>,
-    /// How its disk does beside the others'.
-    pub(crate) race: FlushRace,
-    /// From when on that counts.
-    pub(crate) race_from: Instant,
-    /// Since when, and when last, a replica that is no voter was in a newer epoch.
-    pub(crate) outrun: Option<(Instant, Instant)>,
-    /// In order of arrival. Of observers without a session at most [`PARKED_MAX`].
+    pub(crate) transfers: Transfers,
+    /// The first and the latest time at which a non-voter was seen in a newer epoch. The period
+    /// restarts after a gap of two fetch timeouts.
+    pub(crate) newer_epoch_seen: Option<(Instant, Instant)>,
+    /// The Fetches that are waiting for new data, in arrival order. See [`PARKED_MAX`] for the
+    /// limit.
     parked: Vec<Parked>,
-    /// When records are due that a pipelining replica does not get at once.
+    /// The earliest time at which records delayed by pipeline pacing must be sent.
     records_deadline: Option<Instant>,
     pub(crate) since: Instant,
-    /// Replicas that are no voters get records before they are committed. Not if voters change: a
-    /// voter that read of its removal too early would neither stand nor vote for the others, and a
-    /// majority could be missing.
-    pub(crate) shows_all: bool,
+    /// Whether observers receive uncommitted records.
+    ///
+    /// This is off when the voters can change. A voter that learned of its removal before the
+    /// commit would stop taking part in elections, which could leave the quorum without a majority.
+    pub(crate) serves_uncommitted: bool,
 }
 
 impl Leader {
-    /// Up to where a replica may have the records of a log that ends at `log_end`.
+    /// Returns the offset up to which `replica` may fetch records.
     fn end_for(&self, replica: ReplicaKey, log_end: Offset) -> Offset {
         let is_voter = || {
             let voter = self.voters.get(&replica.id);
             voter.is_some_and(|voter| voter.key == replica)
         };
-        if self.shows_all || is_voter() {
+        if self.serves_uncommitted || is_voter() {
             log_end
         } else {
             self.high_watermark.unwrap_or_default()
         }
     }
 
-    /// Whether there are records for a Fetch of `replica` at `offset`.
+    /// Returns whether records are available to `replica` at `offset`.
     fn has_records(&self, log_end: Offset, replica: ReplicaKey, offset: Offset) -> bool {
         self.has_begun && self.end_for(replica, log_end) > offset
     }
 
-    /// Whether a replica that knows `known` has a newer high watermark to hear of.
+    /// Returns whether the leader's high watermark is above `known`.
     fn has_newer_high_watermark(&self, known: Option<Offset>) -> bool {
         self.has_begun && self.high_watermark > known
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let parked = self.parked.iter().map(|parked| parked.deadline).min();
+        let [trouble, transfer, review] = self.transfers.deadlines();
         Instant::earliest([
             self.check_quorum_deadline,
             self.begin_deadline,
-            self.hand_over_deadline,
-            self.transfer_deadline(),
-            self.review_deadline,
+            trouble,
+            transfer,
+            review,
             self.records_deadline,
             parked,
         ])
     }
 
-    /// Where the response to a Fetch begins: at its offset, or where its session goes on. `None` if
-    /// that session has ended, or a response of it is still being made.
+    /// Returns the offset at which the response to a Fetch starts. Returns `None` if its pipelining
+    /// session has ended, or the session's previous response is still being built.
     fn next_offset(&mut self, request: &FetchRequest) -> Option<Offset> {
         match request.session {
             None => Some(request.fetch_offset),
@@ -137,15 +142,17 @@ impl Leader {
         }
     }
 
-    /// The session that a Fetch belongs to, unless that has ended.
-    fn session_of(&mut self, request: &FetchRequest) -> Option<&mut Serving> {
+    /// Returns the pipelining session of a Fetch, if it is still active.
+    fn session_of(&mut self, request: &FetchRequest) -> Option<&mut LeaderSession> {
         let session = request.session?;
         let serving = self.progress_of(request.replica)?.session.as_mut();
         serving.filter(|serving| serving.is(session))
     }
 
-    /// Whether a Fetch that waits is to get a response with new records now. If not, it is looked
-    /// at again when they are due.
+    /// Returns whether pacing allows sending new records to a parked Fetch now. If not, sets a
+    /// timer for when it does.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     fn are_records_due(&mut self, now: Instant, request: &FetchRequest) -> bool {
         let progress = self.progress_of(request.replica);
         let acknowledged = progress.and_then(|progress| progress.end);
@@ -156,8 +163,9 @@ impl Leader {
         later.is_none()
     }
 
-    /// There may be a newer high watermark: whoever waits without knowing it gets a response at
-    /// `lingered` at the latest, of each session the oldest Fetch.
+    /// Shortens the wait of the Fetches that the leader is holding, so that they are answered by
+    /// the time `lingered`, if the high watermark has advanced. In a pipelining session, only the
+    /// oldest Fetch is affected.
     fn hurry_parked(&mut self, lingered: Instant) {
         let high_watermark = self.high_watermark;
         let mut all = core::mem::take(&mut self.parked);
@@ -167,7 +175,9 @@ impl Leader {
                 .session
                 .and_then(|_| self.progress_of(parked.request.replica));
             let session = progress.and_then(|progress| progress.session.as_mut());
-            let known = session.map_or(&mut parked.high_watermark, |session| &mut session.told);
+            let known = session.map_or(&mut parked.high_watermark, |session| {
+                &mut session.sent_high_watermark
+            });
             if high_watermark > *known {
                 *known = high_watermark;
                 parked.deadline = parked.deadline.min(lingered);
@@ -176,7 +186,7 @@ impl Leader {
         self.parked = all;
     }
 
-    /// What is known of a replica that fetches.
+    /// Returns the mutable replication progress of a voter or observer.
     pub(crate) fn progress_of(&mut self, replica: ReplicaKey) -> Option<&mut Progress> {
         match self.voters.get_mut(&replica.id) {
             Some(voter) if voter.key == replica => Some(voter),
@@ -184,8 +194,10 @@ impl Leader {
         }
     }
 
-    /// The connection of this request is gone. A voter that waited on it has most likely died.
-    /// Names the voter whose latest Fetch came on the same connection.
+    /// Drops a parked Fetch whose connection has closed. If that was a voter's current connection,
+    /// the voter has probably died, and its id is returned.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub(crate) fn forget(&mut self, token: RequestToken) -> Option<NodeId> {
         let is_it = |parked: &Parked| parked.token == token;
         let index = self.parked.iter().position(is_it)?;
@@ -196,7 +208,10 @@ impl Leader {
         is_latest.then_some(request.replica.id)
     }
 
-    /// The Fetches that waited, as the leadership ends.
+    /// Removes all parked Fetches when the leadership ends, and returns their tokens and size
+    /// limits.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub(crate) fn take_parked(&mut self) -> Vec<(RequestToken, i32)> {
         let parked = self.parked.drain(..);
         parked
@@ -206,15 +221,15 @@ impl Leader {
 }
 
 impl Raft {
-    /// Leads the epoch it was a candidate in. What depends on it (the LeaderChange record, the
-    /// announcements) waits until that is durable.
+    /// Becomes the leader of the current epoch. The LeaderChange record and the announcements wait
+    /// until the election state is durable.
     pub(crate) fn become_leader(&mut self, now: Instant, granting: Vec<NodeId>, out: &mut Outputs) {
         let others = self.voters().voters().iter().map(|voter| voter.key);
         let others = others.filter(|key| key.id != self.local_id());
         let voters: NodeMap<_> = others.map(|key| (key.id, Progress::new(key))).collect();
         let has_peers = !voters.is_empty();
         let check_quorum_deadline = now.plus_ms(self.check_quorum_ms());
-        let hand_over_deadline = self.hand_over_deadline(now).filter(|_| has_peers);
+        let transfers = self.new_transfers(now, has_peers);
         let leader = Leader {
             epoch_start: self.log.end(),
             has_begun: false,
@@ -222,28 +237,24 @@ impl Raft {
             high_watermark: None,
             voters,
             observers: Observers::default(),
-            namesake: None,
+            duplicate: None,
             has_met_full_voter: false,
             rounds: Rounds::default(),
             checks: Vec::new(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
             fetched: Vec::new(),
             begin_deadline: has_peers.then_some(now),
-            hand_over_deadline,
-            has_tried_transfer: false,
-            transfer: None,
-            review_deadline: self.first_review(now),
-            race: FlushRace::new(),
-            race_from: now.plus_ms(self.config.hand_over.term_min_ms),
-            outrun: None,
+            transfers,
+            newer_epoch_seen: None,
             parked: Vec::new(),
             records_deadline: None,
             since: now,
-            shows_all: !self.has_voters_in_log() || self.is_mutant(Mutant::RemovalToldEarly),
+            serves_uncommitted: !self.has_voters_in_log()
+                || self.is_mutant(Mutant::RemovalToldEarly),
         };
         self.lost_elections = 0;
         self.on_leads(now);
-        self.judge_heir(now, None);
+        self.check_transfer_outcome(now, None);
         let next = ElectionState {
             epoch: self.epoch(),
             leader_id: Some(self.local_id()),
@@ -281,11 +292,11 @@ impl Raft {
         });
         if self.gap() == Gap::Settled {
             self.maybe_write_first_voters(now, out);
-            self.maybe_write_founders(now, out);
+            self.maybe_write_bootstrap_voters(now, out);
         }
     }
 
-    /// See [`Raft::append`].
+    /// Assigns offsets to a client batch, if this leader accepts appends. See [`Raft::append`].
     pub(crate) fn append_records(&mut self, record_count: u32) -> Result<Appended, NotLeader> {
         assert!(record_count > 0, "append of nothing");
         let epoch = self.epoch();
@@ -306,23 +317,24 @@ impl Raft {
         }
     }
 
-    /// A Fetch came in. The order of the checks is Kafka's
+    /// Handles a Fetch request. The checks run in the same order as in Kafka
     /// (`KafkaRaftClient.handleFetchRequest`).
     pub(crate) fn on_fetch(
         &mut self,
         now: Instant,
         token: RequestToken,
         request: &FetchRequest,
+        stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
         if request.current_leader_epoch < self.epoch() && self.is_mutant(Mutant::DeposedFetchCounts)
         {
-            self.on_acknowledged(now, request, out);
+            self.on_acknowledged(now, request, stamp, out);
         }
         if request.current_leader_epoch > self.epoch() {
             self.on_newer_epoch_outside(now, request.current_leader_epoch, out);
         }
-        self.note_namesake(now, request.replica);
+        self.note_duplicate_leader_id(now, request.replica);
         if let Some(error) = self.check_fetch(request) {
             self.refuse_fetch(token, request.max_bytes, error, out);
             return;
@@ -349,7 +361,7 @@ impl Raft {
                 self.respond_to_fetch(token, request, response, out);
             }
             FetchPosition::Valid => {
-                self.on_acknowledged(now, request, out);
+                self.on_acknowledged(now, request, stamp, out);
                 self.respond_or_park(now, token, request, out);
             }
         }
@@ -399,7 +411,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let has_records = response.records_from.is_some();
-        // Held records could be cut from the log before they leave.
+        // If the response were queued, its records could be truncated before it is sent.
         assert!(!has_records || self.election.is_durable());
         let is_in_session = response.next_offset.is_some();
         let log_end = self.log.end();
@@ -441,10 +453,15 @@ impl Raft {
         }
     }
 
-    /// A valid Fetch acknowledges everything below its offset, endorses the leader, and keeps it in
-    /// leadership. Only one whose position is in this log counts: nobody can acknowledge another
-    /// log.
-    fn on_acknowledged(&mut self, now: Instant, request: &FetchRequest, out: &mut Outputs) {
+    /// Counts a Fetch as an acknowledgement of all records below its offset, and as contact for
+    /// check-quorum. Its position must have been validated against this log.
+    fn on_acknowledged(
+        &mut self,
+        now: Instant,
+        request: &FetchRequest,
+        stamp: Option<&Stamp>,
+        out: &mut Outputs,
+    ) {
         let (log_end, local_id) = (self.log.end(), self.local_id());
         let hears_old_key = self.is_mutant(Mutant::OldKeyHeard);
         let is_voter = self.voters().contains(request.replica)
@@ -467,7 +484,7 @@ impl Raft {
         };
         if let Some(progress) = progress {
             progress.key = request.replica;
-            progress.stamp = self.history.incoming;
+            progress.stamp = stamp.copied();
             let before = if keeps_sent { progress.session } else { None };
             progress.serve(now, request, may_open);
             if let (Some(before), Some(session)) = (before, &mut progress.session) {
@@ -477,21 +494,23 @@ impl Raft {
         }
         if is_voter {
             leader.has_met_full_voter |= request.trouble.is_full;
-            leader.tell_transfer(request.replica.id, request.fetch_offset, severity);
+            leader.advance_transfer(request.replica.id, request.fetch_offset, severity);
             self.on_voter_contact(now, request.replica.id);
             self.maybe_advance_high_watermark(now, out);
         }
     }
 
-    /// Check-quorum: the timer starts anew whenever the voters that fetched are, with the leader, a
-    /// majority (KAFKA-15489; Kafka `LeaderState.updateCheckQuorumForFollowingVoter`).
+    /// Records contact with a voter, and restarts the check-quorum timer once a majority, including
+    /// the leader, has made contact (KAFKA-15489; Kafka
+    /// `LeaderState.updateCheckQuorumForFollowingVoter`).
     pub(crate) fn on_voter_contact(&mut self, now: Instant, voter: NodeId) {
         let others_needed = self.voters().majority() - 1;
         let restarted = now.plus_ms(self.check_quorum_ms());
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        // After a pause of this process, those that fetched before it may follow another leader.
+        // If this process was paused, voters that fetched before the pause may now follow another
+        // leader.
         if leader.check_quorum_deadline.is_some_and(|due| due <= now) {
             leader.fetched.clear();
         }
@@ -504,9 +523,11 @@ impl Raft {
         }
     }
 
-    /// Whether a majority has heard of this leader so lately that it cannot have elected another.
-    /// Voters that were restarted since may have, and those that took it for dead because something
-    /// refused their connections (`early.rs`). Clocks that run apart take a part of the time.
+    /// Returns whether a majority has had contact with this leader within 90 % of the fetch
+    /// timeout. The margin allows for clock drift.
+    ///
+    /// Such a majority normally cannot have elected another leader. Restarted voters and early
+    /// elections (see `early`) are exceptions.
     pub(crate) fn has_lease(&self, now: Instant) -> bool {
         let State::Leader(leader) = &self.state else {
             return false;
@@ -522,7 +543,12 @@ impl Raft {
         lately + 1 >= self.voters().majority() || self.is_mutant(Mutant::LeaseIgnored)
     }
 
-    /// Raises the high watermark to what a majority has flushed, if that is a record of this epoch.
+    /// Advances the high watermark to the offset that a majority has flushed, provided that it
+    /// covers a record of this epoch.
+    ///
+    /// If all configured voters must agree to create the quorum, the first commit waits for all of
+    /// them. After a restore, nothing is committed until the log has skipped past the offsets that
+    /// lost records may have used.
     pub(crate) fn maybe_advance_high_watermark(&mut self, now: Instant, out: &mut Outputs) {
         let commits_old_epoch = self.is_mutant(Mutant::CommitsOldEpoch);
         let flushed = if self.is_mutant(Mutant::LeaderCountsUnflushed) {
@@ -530,7 +556,7 @@ impl Raft {
         } else {
             self.log.flushed()
         };
-        if self.awaits_founders(now) && self.gap() == Gap::Settled {
+        if self.awaits_bootstrap_flush(now) && self.gap() == Gap::Settled {
             return;
         }
         let majority = self.voters().majority();
@@ -539,7 +565,7 @@ impl Raft {
         };
         let others = leader.voters.values().map(|progress| progress.end);
         let ends = others.chain([Some(flushed)]);
-        // Mostly nothing rises, which one look at everybody tells.
+        // Fast path: usually the high watermark cannot advance, which a single pass shows.
         let ahead = ends.clone().filter(|end| *end > leader.high_watermark);
         if ahead.count() < majority {
             return;
@@ -556,7 +582,7 @@ impl Raft {
                 Gap::Agreed => return,
             }
             leader.high_watermark = Some(offset);
-            leader.race.on_commit(now, offset, flushed);
+            leader.transfers.on_commit(now, offset, flushed);
             self.commit_to(offset, out);
         }
     }
@@ -576,11 +602,11 @@ impl Raft {
         let mut request = request.clone();
         match leader.session_of(&request) {
             Some(session) => session.on_waiting(),
-            // It may have offered one that was not taken.
+            // The request may have offered a session that was declined.
             None => request.session = None,
         }
         let mut wait_ms = u64::from(request.max_wait_ms.unsigned_abs());
-        // Within a session the oldest Fetch is the one to respond, at the end of the turn.
+        // In a session, the oldest Fetch must be answered first, at the end of the iteration.
         if request.session.is_none() {
             // A request that says nothing about the high watermark does not ask for a newer one.
             let known = match request.high_watermark {
@@ -607,7 +633,7 @@ impl Raft {
         });
     }
 
-    /// Responds with what there is from where the Fetch, or its session, goes on.
+    /// Responds to a Fetch with the available records, if any.
     fn respond_with_records(
         &mut self,
         now: Instant,
@@ -644,9 +670,10 @@ impl Raft {
         })
     }
 
-    /// Responds to the parked Fetches for which there are records. Those for which there is a newer
-    /// high watermark get their responses soon: a response without records uses up the Fetch that
-    /// the next record needs.
+    /// Responds to the parked Fetches for which there are new records.
+    ///
+    /// If only the high watermark has changed, the response is delayed briefly, because it would
+    /// use up the Fetch that the next record needs.
     pub(crate) fn respond_to_parked_with_news(&mut self, now: Instant, out: &mut Outputs) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -668,13 +695,17 @@ impl Raft {
         });
     }
 
-    /// Responds to the Fetches of a voter that wait.
+    /// Responds immediately to all parked Fetches of the given node.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub(crate) fn respond_to_parked_of(&mut self, now: Instant, voter: NodeId, out: &mut Outputs) {
         self.respond_to_parked(now, out, |_, _, parked| parked.request.replica.id == voter);
     }
 
-    /// Responds to those of the parked Fetches that are due when their turn comes: a response may
-    /// be all that the next one of the same session waited for.
+    /// Responds to the parked Fetches for which `is_due` holds. They are evaluated one by one,
+    /// because a response affects the next Fetch of the same session.
+    ///
+    /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     fn respond_to_parked(
         &mut self,
         now: Instant,
@@ -719,12 +750,12 @@ impl Raft {
                 progress.is_silent = !progress.has_fetched_within(now, half_fetch_timeout_ms);
             }
         }
-        self.maybe_hand_over(now, out);
+        self.maybe_transfer_for_trouble(now, out);
         self.review_priorities(now, out);
         self.review_disk(now, out);
     }
 
-    /// A replica has taken note of this leader.
+    /// Handles a successful BeginQuorumEpoch response.
     pub(crate) fn on_begin_acknowledged(&mut self, from: NodeId, id: RequestId) {
         self.requests.succeeded(from);
         let is_observer = self.on_round_accepted(id);
@@ -733,7 +764,7 @@ impl Raft {
             && let Some(progress) = leader.voters.get_mut(&from)
         {
             progress.is_silent = false;
-            progress.told = progress.telling;
+            progress.stored_holders_version = progress.sent_holders_version;
         }
     }
 }

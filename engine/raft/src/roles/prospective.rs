@@ -1,10 +1,9 @@
-//! Prospective: asks whether an election would be won before it raises its epoch (KIP-996,
-//! pre-vote).
+//! The Prospective role: the replica asks for pre-votes before it increments its epoch (KIP-996).
 //!
-//! Nothing is written on entry. The leader and the vote of the epoch are kept, for the replica may
-//! well go back to following.
+//! Entering the role writes nothing to disk. The epoch's leader and vote are kept, because the
+//! replica may resume following.
 
-use crate::election::early::WayBack;
+use crate::election::early::SavedFollower;
 use crate::mutant::Mutant;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
@@ -12,23 +11,23 @@ use crate::replication::quorum::Tally;
 use crate::types::{Instant, NodeId};
 use alloc::vec::Vec;
 
-/// What only a prospective candidate has.
+/// The state specific to the Prospective role.
 #[derive(Clone, Debug)]
 pub(crate) struct Prospective {
-    /// When to stop asking.
+    /// The time at which the pre-vote is abandoned.
     pub(crate) election_deadline: Instant,
     pub(crate) tally: Tally,
-    /// The leader of this epoch has said that it resigns: there is nobody to go back to, and those
-    /// that refuse may only not have heard of it yet.
+    /// Whether this epoch's leader has resigned. If so, there is no leader to return to, and
+    /// refusals are retried because those voters may not know yet.
     pub(crate) leader_resigned: bool,
-    /// It stands before its fetch timer has run out.
-    pub(crate) way_back: Option<WayBack>,
-    /// Voters that do not know pre-votes: they can neither promise nor refuse their votes.
+    /// The follower state to restore on failure, if the pre-vote started before the fetch timeout.
+    pub(crate) saved_follower: Option<SavedFollower>,
+    /// The voters that do not support pre-votes, and so can neither grant nor refuse one.
     pub(crate) without_pre_vote: Vec<NodeId>,
 }
 
 impl Raft {
-    /// Starts to ask for pre-votes. A quorum of one is won at once.
+    /// Starts a pre-vote. A sole voter wins it immediately.
     pub(crate) fn become_prospective(
         &mut self,
         now: Instant,
@@ -49,23 +48,23 @@ impl Raft {
             election_deadline: self.random_election_deadline(now),
             tally: self.new_tally(),
             leader_resigned,
-            way_back: self.way_back(now),
+            saved_follower: self.saved_follower(now),
             without_pre_vote: Vec::new(),
         };
         if let State::Resigned(_) = self.state {
-            // Only an only voter goes this way, and it has nobody to lead it.
+            // Only a sole voter takes this path, because no other node can become its leader.
             assert_eq!(self.voters().len(), 1, "resigned, then prospective");
         }
         let (unchanged, endpoint) = (*self.election(), self.leader_endpoint.clone());
         self.enter(State::Prospective(state), unchanged, endpoint, reason, out);
         if !leader_resigned && let Some(leader_id) = self.leader_id() {
-            // This replica has missed it, so the election had better do without it.
-            self.on_voter_gone(leader_id);
+            // The leader is presumed dead, so the election should not wait for its vote.
+            self.on_voter_unreachable(leader_id);
         }
         self.settle_pre_vote(now, out);
     }
 
-    /// Takes the response of a voter; it may change its mind later.
+    /// Counts a pre-vote response. Unlike a vote, it may replace an earlier response.
     pub(crate) fn on_pre_vote(
         &mut self,
         now: Instant,
@@ -84,17 +83,19 @@ impl Raft {
         if granted {
             self.requests.succeeded(from);
         } else {
-            // Asked again after a pause: the response may change as long as this election is open.
+            // Retry after a backoff, because the voter may change its response.
             self.requests.failed(now, from, &mut self.rng);
         }
         self.settle_pre_vote(now, out);
     }
 
-    /// A voter that knows no pre-votes: stand for election without them (KIP-996).
+    /// Handles a voter without pre-vote support by falling back to a real election (KIP-996).
     ///
-    /// Not if it stands early: that is only for those whose pre-votes protect a leader that lives.
-    /// And if voters change, only after the others: this replica may be a voter no more, and would
-    /// be alone with its new epoch.
+    /// A pre-vote that started before the fetch timeout is abandoned instead, because a real
+    /// election could depose a live leader.
+    ///
+    /// With dynamic voters the other responses are awaited first, because this replica may have
+    /// been removed and would be alone in its new epoch.
     pub(crate) fn on_pre_vote_unsupported(
         &mut self,
         now: Instant,
@@ -109,7 +110,7 @@ impl Raft {
             state.without_pre_vote.push(from);
         }
         let reason = "a voter does not know pre-votes";
-        let is_early = state.way_back.is_some_and(|back| back.is_open(now));
+        let is_early = state.saved_follower.is_some_and(|back| back.is_open(now));
         self.voter_without_pre_vote = Some(from);
         if is_early {
             self.leave_prospective(now, reason, out);
@@ -120,8 +121,9 @@ impl Raft {
         }
     }
 
-    /// Whether the election may be won by votes that nobody could promise. `is_late`: no more
-    /// responses are waited for.
+    /// Returns whether the election could be won with the voters that do not support pre-votes.
+    /// Returns `false` if there are none, or if any other reachable voter has refused. If `is_late`
+    /// is set, missing responses are no longer awaited.
     pub(crate) fn may_win_without_pre_votes(&self, is_late: bool) -> bool {
         let State::Prospective(state) = &self.state else {
             return false;
@@ -151,15 +153,16 @@ impl Raft {
             self.become_candidate(now, "a majority would vote for this replica", out);
         } else if self.may_win_without_pre_votes(false) {
             self.become_candidate(now, "a voter does not know pre-votes", out);
-        } else if self.must_go_back(now) {
-            self.was_sent_back = true;
+        } else if self.should_abandon_pre_vote(now) {
+            self.has_abandoned_pre_vote = true;
             self.leave_prospective(now, "others still hear the leader", out);
         } else if state.tally.is_lost() && !state.leader_resigned {
             self.leave_prospective(now, "a majority would not vote for this replica", out);
         }
     }
 
-    /// Goes back to the leader, if there is one to go back to; else waits unattached.
+    /// Abandons the pre-vote. Resumes following the leader if its address is known and it has not
+    /// resigned, and otherwise becomes unattached.
     pub(crate) fn leave_prospective(
         &mut self,
         now: Instant,
@@ -169,12 +172,12 @@ impl Raft {
         let State::Prospective(state) = &self.state else {
             unreachable!("left prospective in another state");
         };
-        let way_back = state.way_back;
+        let saved_follower = state.saved_follower;
         let (epoch, leader_id) = (self.epoch(), self.leader_id());
         match (leader_id, self.leader_endpoint.clone()) {
             (Some(leader_id), Some(endpoint)) if !state.leader_resigned => {
                 self.become_follower(now, epoch, leader_id, endpoint, reason, out);
-                self.resume_following(now, way_back);
+                self.resume_following(now, saved_follower);
             }
             _ => self.become_unattached(now, epoch, leader_id, reason, out),
         }

@@ -1,48 +1,54 @@
-//! Resigned: led this epoch and has given it up, or was restarted after leading it.
+//! The Resigned role: the replica led this epoch, and then stepped down or restarted.
 //!
-//! Tells the voters by EndQuorumEpoch until each has acknowledged, looks for a newer leader by
-//! Fetch, and gives its epoch up altogether when the election timer ends. It never leads this epoch
-//! again: what it had appended may be lost (KAFKA-10527). Nothing is written on entry.
+//! It sends EndQuorumEpoch until every voter has acknowledged, searches for a new leader with
+//! Fetch, and moves to the next epoch when its election timer expires. It never leads the same
+//! epoch again, because its appends may have been lost (KAFKA-10527). Entering the role writes
+//! nothing to disk.
 
-use crate::handover::Cause;
 use crate::output::Outputs;
 use crate::raft::{Raft, State};
+use crate::transfer::Cause;
 use crate::types::{Instant, NodeId, ReplicaKey};
 use alloc::vec::Vec;
 
-/// What only a resigned leader has.
+/// The state specific to the Resigned role.
 #[derive(Clone, Debug)]
 pub(crate) struct Resigned {
-    /// When to leave this epoch.
+    /// The time at which the replica moves to the next epoch.
     pub(crate) election_deadline: Instant,
-    /// Voters that have not acknowledged yet.
+    /// The voters that have not acknowledged the resignation yet.
     pub(crate) unacknowledged: Vec<NodeId>,
-    /// Who should stand first, best first; told in EndQuorumEpoch.
+    /// The preferred successors to send in EndQuorumEpoch, best first.
     pub(crate) preferred: Vec<ReplicaKey>,
-    /// It gave up because its disk is slower than the others'.
+    /// Whether the leader resigned because of a slow disk.
     pub(crate) has_slow_disk: bool,
-    /// It handed over on purpose, so it leaves the next election to its successors. A leader that
-    /// lost its majority or restarted may have records that no successor has.
-    pub(crate) gives_way: bool,
-    /// Nobody can win without it: it is to stand as soon as it has left this epoch.
+    /// Whether the leader resigned during a leadership transfer or with a full disk, and so leaves
+    /// the next election to its successors. Any other former leader, such as one that restarted,
+    /// may have records that they lack.
+    pub(crate) defers_to_successors: bool,
+    /// Whether to start an election right after leaving this epoch, because another candidate's log
+    /// was too short.
     pub(crate) is_hurried: bool,
 }
 
 impl Raft {
-    /// Gives the leadership up in favour of the voters with the longest flushed logs.
+    /// Resigns the leadership. The preferred successors are the target of a leadership transfer, if
+    /// any, and then the voters with the longest flushed logs.
     pub(crate) fn resign(&mut self, now: Instant, reason: &'static str, out: &mut Outputs) {
         let State::Leader(leader) = &self.state else {
             unreachable!("only a leader resigns");
         };
         let preferred = self.present_successors(now, leader);
-        let transfer = leader.transfer.as_ref();
+        let transfer = leader.transfers.active();
         let has_slow_disk = transfer.is_some_and(|transfer| transfer.cause == Cause::SlowDisk);
-        let is_finished = leader.is_finished(self.log.end());
-        let heir = transfer.filter(|transfer| transfer.cause == Cause::Priority && is_finished);
-        self.heir = heir.map(|transfer| transfer.successor);
-        let gives_way = transfer.is_some() || self.is_disk_full;
+        let is_transfer_finished = leader.is_transfer_finished(self.log.end());
+        let expected_successor =
+            transfer.filter(|transfer| transfer.cause == Cause::Priority && is_transfer_finished);
+        self.eligibility
+            .expect_successor(expected_successor.map(|transfer| transfer.successor));
+        let defers_to_successors = transfer.is_some() || self.is_disk_full();
         let mut resigned = self.new_resigned(now, preferred);
-        resigned.gives_way = gives_way;
+        resigned.defers_to_successors = defers_to_successors;
         resigned.has_slow_disk = has_slow_disk;
         if has_slow_disk {
             self.demote(now, self.local_id());
@@ -51,19 +57,19 @@ impl Raft {
         self.enter(State::Resigned(resigned), unchanged, None, reason, out);
     }
 
-    /// A resigned leader that has told nobody yet.
+    /// Creates the state of a resigned leader that has not notified any voter yet.
     pub(crate) fn new_resigned(&mut self, now: Instant, preferred: Vec<ReplicaKey>) -> Resigned {
         Resigned {
             election_deadline: self.random_election_deadline(now),
             unacknowledged: self.other_voters().collect(),
             preferred,
             has_slow_disk: false,
-            gives_way: false,
+            defers_to_successors: false,
             is_hurried: false,
         }
     }
 
-    /// A voter has heard that this leader resigns.
+    /// Records that a voter has acknowledged the resignation.
     pub(crate) fn on_end_acknowledged(&mut self, from: NodeId) {
         self.requests.succeeded(from);
         if let State::Resigned(resigned) = &mut self.state {
@@ -71,12 +77,12 @@ impl Raft {
         }
     }
 
-    /// Whether a resigned leader has anybody who could succeed it.
+    /// Returns whether this replica has resigned and another voter may be alive to succeed it.
     pub(crate) fn may_be_succeeded(&self) -> bool {
         matches!(self.state, State::Resigned(_)) && self.gone.len() < self.other_voters().count()
     }
 
-    /// The election timer of a resigned leader: its epoch is over.
+    /// Moves a resigned leader to the next epoch when its election timer expires.
     pub(crate) fn leave_own_epoch(&mut self, now: Instant, out: &mut Outputs) {
         if let Some(epoch) = self.next_epoch() {
             let is_hurried = matches!(&self.state, State::Resigned(state) if state.is_hurried);

@@ -1,4 +1,4 @@
-//! All consumer groups of one leader: passes requests to their group, and bounds their memory.
+//! Routes consumer group requests to their group, and limits the memory that all groups use.
 
 mod listing;
 pub(crate) mod offsets;
@@ -17,20 +17,22 @@ use quorate_wire::sync_group::SyncGroupRequest;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The memory for the members of all groups.
+/// Memory limit for the members of all groups, in bytes.
 const MEMORY_MAX: usize = 32 << 20;
 const GROUP_NAME_BYTES: RangeInclusive<usize> = 1..=512;
-/// The upper limit is Kafka's.
+/// Accepted session timeouts. The upper limit is the same as Kafka's.
 const SESSION_TIMEOUT_MS: RangeInclusive<i32> = 100..=1_800_000;
 const PROTOCOLS: RangeInclusive<usize> = 1..=16;
-/// The part of its `client.id` that the id of a member begins with.
+/// Maximum number of characters of `client.id` used as the prefix of a member id.
 const CLIENT_ID_CHARS: usize = 64;
-/// The shortest time between two looks at all sessions.
+/// Minimum interval between scans for expired sessions.
 const SWEEP_MS: u64 = 50;
-/// The shortest time between two warnings.
+/// Minimum interval between logged warnings.
 const WARNING_MS: u64 = 60_000;
 
-/// The consumer groups of one leader epoch. `T` names a request whose response may come later.
+/// The consumer group coordinator for one leader epoch.
+///
+/// `T` is a token, chosen by the caller, that matches a deferred response to its request.
 pub struct Coordinator<T> {
     epoch: Epoch,
     topic: String,
@@ -39,7 +41,7 @@ pub struct Coordinator<T> {
     joins: u64,
     sweep_at: Option<Instant>,
     warnings: Throttle,
-    /// The members that the log must get, by group.
+    /// Encoded memberships that have changed and must be appended to the log, by group name.
     changes: BTreeMap<String, Vec<u8>>,
 }
 
@@ -66,7 +68,7 @@ fn code(result: Result<(), ErrorCode>) -> ErrorCode {
 }
 
 impl<T> Coordinator<T> {
-    /// A coordinator without members, for the log that has the name `topic`.
+    /// Creates a coordinator with no groups. `topic` is the topic name of the log.
     #[must_use]
     pub fn new(epoch: Epoch, topic: &str) -> Self {
         Self {
@@ -81,7 +83,7 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// Takes over the groups that the log has stored. The sessions of their members begin now.
+    /// Restores the groups stored in the log. Their members' session timers start at `now`.
     #[doc(hidden)]
     pub fn load(&mut self, now: Instant, stored: &GroupMembers) {
         for (name, members) in stored.iter() {
@@ -92,14 +94,16 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// The groups whose members the log must store; empty bytes for none. No response of a
-    /// JoinGroup, SyncGroup or LeaveGroup may leave before that is committed.
+    /// Takes the encoded memberships that must be appended to the log, by group name. An empty
+    /// value means that the group has no members.
+    ///
+    /// The caller must commit them before it sends any JoinGroup, SyncGroup or LeaveGroup response.
     #[doc(hidden)]
     pub fn take_changes(&mut self) -> BTreeMap<String, Vec<u8>> {
         std::mem::take(&mut self.changes)
     }
 
-    /// When to call [`Self::on_tick`].
+    /// Returns when [`Self::on_tick`] should next be called.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         self.sweep_at
@@ -109,7 +113,8 @@ impl<T> Coordinator<T> {
         self.groups.get(name).filter(|group| group.has_members())
     }
 
-    /// Changes a group, and keeps the sums over all groups right.
+    /// Applies `change` to a group, then updates the memory total, the next deadline and the
+    /// pending membership records.
     fn change<R>(&mut self, name: &str, change: impl FnOnce(&mut Group<T>) -> R) -> R {
         let group = self.groups.entry(name.to_owned()).or_default();
         self.memory -= group.memory();
@@ -125,7 +130,8 @@ impl<T> Coordinator<T> {
         result
     }
 
-    /// Takes a JoinGroup. Its response goes into `out` when the other members have joined.
+    /// Handles a JoinGroup request. If it needs a rebalance, the response is deferred until the
+    /// other members have joined.
     pub fn join(
         &mut self,
         now: Instant,
@@ -138,8 +144,8 @@ impl<T> Coordinator<T> {
             return out.push((token, join_error(error, &request.member_id)));
         }
         self.joins += 1;
-        // The epoch keeps members of earlier leaders apart. Assignors sort by id, so the counter
-        // lets the oldest of equal clients keep the partition.
+        // The epoch avoids collisions with ids from earlier leaders. Assignors sort by id, so the
+        // counter lets the oldest member with a given client id keep the partition.
         let client: String = request.client_id.chars().take(CLIENT_ID_CHARS).collect();
         let new_id = format!("{client}-{:010}-{:010}", self.epoch.0, self.joins);
         let free_bytes = MEMORY_MAX.saturating_sub(self.memory);
@@ -148,7 +154,7 @@ impl<T> Coordinator<T> {
         });
     }
 
-    /// Takes a SyncGroup. Its response goes into `out` when the assignment is there.
+    /// Handles a SyncGroup request. The response is added to `out` once the assignment is known.
     pub fn sync(
         &mut self,
         now: Instant,
@@ -156,7 +162,7 @@ impl<T> Coordinator<T> {
         request: &SyncGroupRequest,
         out: &mut Responses<T>,
     ) {
-        // Assignments have as much memory again, so that a full coordinator can still rebalance.
+        // Assignments may use twice the limit, so that a full coordinator can still rebalance.
         if self.memory > 2 * MEMORY_MAX && !request.assignments.is_empty() {
             return out.push((token, sync_error(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
         }
@@ -165,12 +171,12 @@ impl<T> Coordinator<T> {
         });
     }
 
-    /// Extends the session of a member, and reports a rebalance to it.
+    /// Extends a member's session. The response tells the member if it must rejoin for a rebalance.
     pub fn heartbeat(&mut self, now: Instant, request: &HeartbeatRequest) -> HeartbeatResponse {
         let group = self.groups.get_mut(&request.group_id);
         let heard = group.ok_or(ErrorCode::UNKNOWN_MEMBER_ID).and_then(|group| {
             let instance = request.group_instance_id.as_deref();
-            group.hear(now, &request.member_id, instance, request.generation_id)?;
+            group.refresh_session(now, &request.member_id, instance, request.generation_id)?;
             match group.phase {
                 Phase::Joining(_) => Err(ErrorCode::REBALANCE_IN_PROGRESS),
                 Phase::Syncing(_) | Phase::Stable => Ok(()),
@@ -206,7 +212,7 @@ impl<T> Coordinator<T> {
         response
     }
 
-    /// Ends sessions and rebalances whose time is over.
+    /// Expires sessions and rebalance phases that have timed out.
     pub fn on_tick(&mut self, now: Instant, out: &mut Responses<T>) {
         if self.sweep_at.is_none_or(|at| now < at) {
             return;
@@ -233,7 +239,7 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// Sends all waiting members to the next leader.
+    /// Shuts the coordinator down, failing all pending requests with `NOT_COORDINATOR`.
     pub fn close(self, out: &mut Responses<T>) {
         self.groups.into_values().for_each(|group| group.close(out));
     }

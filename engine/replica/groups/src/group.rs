@@ -1,7 +1,16 @@
-//! The members of one consumer group, and their rebalances.
+//! Membership and rebalancing of one consumer group.
 //!
-//! A rebalance has two steps. First all members send JoinGroup, and one of them receives all
-//! subscriptions. Then that member hands in the assignment, and each receives its part (SyncGroup).
+//! A rebalance has two phases. First every member sends JoinGroup, and one of them, the assignor
+//! (Kafka's "group leader"), receives all subscriptions. The assignor then submits the assignment
+//! with SyncGroup, and each member receives its share in its own SyncGroup response.
+//!
+//! ```text
+//! Stable --members change--> Joining --all joined--> Syncing --assignment--> Stable
+//! ```
+//!
+//! Both phases have a timeout, and a membership change while syncing restarts the rebalance. The
+//! members always share at least one assignment protocol, because other joins are rejected. Static
+//! members (KIP-345) have an instance id, which lets them restart without a rebalance.
 
 mod stored;
 
@@ -14,37 +23,38 @@ use quorate_wire::join_group::{JoinGroupMember, JoinGroupRequest, JoinGroupRespo
 use quorate_wire::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use std::collections::BTreeMap;
 
-/// The assignment for all members must fit into one request of 64 KiB.
+/// Maximum group size, chosen so that the whole assignment fits in a 64 KiB request.
 pub(crate) const MEMBERS_MAX: usize = 500;
-/// From this version on, a new member first receives its id (KIP-394).
+/// The first JoinGroup version in which a new member must obtain an id before joining (KIP-394).
 const ID_REQUIRED_SINCE: i16 = 4;
-/// From this version on, the assigning member can be asked to change nothing (KIP-814).
+/// The first JoinGroup version that can tell the group leader to skip the assignment (KIP-814).
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Waits until then for the JoinGroup of every member.
+    /// Waiting for every member's JoinGroup request, until the given deadline.
     Joining(Instant),
-    /// Waits until then for the assignment.
+    /// Waiting for the group leader's assignment, until the given deadline.
     Syncing(Instant),
     Stable,
 }
 
 pub(crate) struct Group<T> {
     pub phase: Phase,
-    /// The way to assign partitions in this generation.
+    /// The partition assignment protocol chosen for this generation.
     pub protocol: String,
     generation: i32,
-    /// The member that assigns. Kafka calls it the leader of the group.
+    /// The id of the member that computes the assignment (Kafka's "group leader").
     assignor: String,
     members: BTreeMap<String, Member<T>>,
-    /// Ids that new members have received but not used yet, and when they expire.
-    promised: BTreeMap<String, Instant>,
-    /// It is stable with other members or assignments than the log has, or it has become empty.
+    /// Member ids that were issued but not yet used to join, with their expiry times.
+    pending_ids: BTreeMap<String, Instant>,
+    /// Whether the group must be written to the log, because it has become empty or has stabilized
+    /// with new members or assignments.
     pub must_store: bool,
 }
 
-/// Whether a member got `id` after another one got `other`. Ids end with an epoch and a counter.
+/// Returns whether member id `id` was issued after `other`. Ids end in an epoch and a counter.
 fn is_later(id: &str, other: &str) -> bool {
     let age = |id: &str| {
         let mut numbers = id.rsplit('-').map(|number| number.parse::<u64>().ok());
@@ -62,7 +72,7 @@ impl<T> Default for Group<T> {
             generation: 0,
             assignor: String::new(),
             members: BTreeMap::new(),
-            promised: BTreeMap::new(),
+            pending_ids: BTreeMap::new(),
             must_store: false,
         }
     }
@@ -73,7 +83,7 @@ impl<T> Group<T> {
         !self.members.is_empty()
     }
 
-    /// Kafka's name of its state, if it has members.
+    /// Returns Kafka's name for the state of a non-empty group.
     pub(crate) fn state(&self) -> &'static str {
         match self.phase {
             Phase::Joining(_) => "PreparingRebalance",
@@ -86,16 +96,16 @@ impl<T> Group<T> {
         Some(&self.members.values().next()?.request.protocol_type)
     }
 
-    /// Its memory in bytes, about; 0 if nothing is left of it.
+    /// Returns the group's approximate memory use in bytes, or 0 if the group can be dropped.
     pub(crate) fn memory(&self) -> usize {
         let members = self
             .members
             .values()
             .map(|one| memory_of(&one.request) + one.assignment.len());
-        members.sum::<usize>() + self.promised.len() * MEMBER_BYTES
+        members.sum::<usize>() + self.pending_ids.len() * MEMBER_BYTES
     }
 
-    /// The earliest time at which [`Self::on_tick`] can change something.
+    /// Returns the earliest time at which [`Self::on_tick`] has work to do.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let phase = match self.phase {
             Phase::Joining(until) | Phase::Syncing(until) => Some(until),
@@ -103,7 +113,7 @@ impl<T> Group<T> {
         };
         let sessions = self.members.values().filter_map(Member::expires_at);
         sessions
-            .chain(self.promised.values().copied())
+            .chain(self.pending_ids.values().copied())
             .chain(phase)
             .min()
     }
@@ -119,7 +129,7 @@ impl<T> Group<T> {
 
     fn check_id(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         let is_it = |one: &Member<T>| instance.is_none() || one.instance() == instance;
-        // An earlier leader may have given the instance a later id, and not stored it.
+        // An earlier leader may have given the instance a newer id without storing it.
         let is_replaced = |known: &String| !is_later(id, known);
         if self.members.get(id).is_some_and(is_it) {
             Ok(())
@@ -130,8 +140,8 @@ impl<T> Group<T> {
         }
     }
 
-    /// Extends the session of a member of this generation.
-    pub(crate) fn hear(
+    /// Validates a member's id and generation, and extends its session.
+    pub(crate) fn refresh_session(
         &mut self,
         now: Instant,
         id: &str,
@@ -142,11 +152,15 @@ impl<T> Group<T> {
         if generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
-        self.members.get_mut(id).expect("it was checked").heard_at = now;
+        self.members
+            .get_mut(id)
+            .expect("it was checked")
+            .last_seen_at = now;
         Ok(())
     }
 
-    /// `new_id` is for a member that has none. `free_bytes`: the memory that the group may add.
+    /// Handles a JoinGroup request. `new_id` is used if the sender has no member id yet, and
+    /// `free_bytes` limits how much the group may grow.
     pub(crate) fn join(
         &mut self,
         now: Instant,
@@ -162,7 +176,7 @@ impl<T> Group<T> {
         let is_new = request.member_id.is_empty();
         if is_new && request.group_instance_id.is_none() && version >= ID_REQUIRED_SINCE {
             out.push((token, join_error(ErrorCode::MEMBER_ID_REQUIRED, &new_id)));
-            self.promised
+            self.pending_ids
                 .insert(new_id, now.plus_ms(ms(request.session_timeout_ms)));
             return;
         }
@@ -170,7 +184,7 @@ impl<T> Group<T> {
             request.member_id = new_id;
         }
         let id = request.member_id.clone();
-        self.promised.remove(&id);
+        self.pending_ids.remove(&id);
         let old = self.members.remove(&old_id);
         let assignment = old.as_ref().map(|old| old.assignment.clone());
         let member = Member::new(now, request, assignment.unwrap_or_default());
@@ -178,7 +192,7 @@ impl<T> Group<T> {
         let changes_nothing = old.as_ref().is_some_and(|old| {
             let is_same = old.request.protocols == member.request.protocols;
             match self.phase {
-                // A restarted member with a fixed id gets its partitions back (KIP-345).
+                // A restarted static member gets its partitions back (KIP-345).
                 Phase::Stable if is_new => member.metadata(&self.protocol).is_some(),
                 Phase::Stable => is_same && !assigns,
                 Phase::Syncing(_) => is_same && !is_new,
@@ -190,7 +204,7 @@ impl<T> Group<T> {
                 true => ErrorCode::FENCED_INSTANCE_ID,
                 false => ErrorCode::REBALANCE_IN_PROGRESS,
             };
-            old.dismiss(error, out);
+            old.fail_pending(error, out);
         }
         if assigns {
             self.assignor.clone_from(&id);
@@ -205,19 +219,20 @@ impl<T> Group<T> {
         if assigns && is_new && version >= SKIP_ASSIGNMENT_SINCE {
             response.skip_assignment = true;
         } else if assigns && is_new {
-            // An older client assigns unless another member seems to do it.
+            // An older client skips the assignment only if another member appears to lead the
+            // group.
             (response.leader, response.members) = (old_id, Vec::new());
         }
         out.push((token, response.into()));
     }
 
-    /// Checks a JoinGroup. Returns the id that its sender has had so far, which may be empty.
+    /// Validates a JoinGroup request. Returns the sender's existing member id, or an empty string.
     fn admit(&self, request: &JoinGroupRequest, free_bytes: usize) -> Result<String, ErrorCode> {
         let instance = request.group_instance_id.as_deref();
         let mut id = &request.member_id;
         if id.is_empty() {
             id = self.id_of_instance(instance).unwrap_or(id);
-        } else if instance.is_some() || !self.promised.contains_key(id) {
+        } else if instance.is_some() || !self.pending_ids.contains_key(id) {
             self.check_id(id, instance)?;
         }
         let others = self.members.iter().filter(|(other, _)| *other != id);
@@ -234,7 +249,7 @@ impl<T> Group<T> {
             .members
             .get(id)
             .map_or(0, |old| memory_of(&old.request));
-        let is_full = id.is_empty() && self.members.len() + self.promised.len() >= MEMBERS_MAX;
+        let is_full = id.is_empty() && self.members.len() + self.pending_ids.len() >= MEMBERS_MAX;
         if is_full || memory_of(request) > own_bytes + free_bytes {
             return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
         }
@@ -267,7 +282,7 @@ impl<T> Group<T> {
         }
     }
 
-    fn end_of_step(&self, now: Instant) -> Instant {
+    fn phase_deadline(&self, now: Instant) -> Instant {
         let longest = self
             .members
             .values()
@@ -276,28 +291,29 @@ impl<T> Group<T> {
         now.plus_ms(longest.unwrap_or(0))
     }
 
-    /// Starts a rebalance, or continues it after a change of the members.
+    /// Starts a rebalance, or advances the current one after a membership change.
     fn rebalance(&mut self, now: Instant, out: &mut Responses<T>) {
         if !matches!(self.phase, Phase::Joining(_)) {
-            self.phase = Phase::Joining(self.end_of_step(now));
+            self.phase = Phase::Joining(self.phase_deadline(now));
             for member in self.members.values_mut() {
                 member.end_sync(now, sync_error(ErrorCode::REBALANCE_IN_PROGRESS), out);
             }
         }
         let have_joined = self.members.values().all(|one| one.joining.is_some());
-        if self.members.is_empty() || have_joined && self.promised.is_empty() {
+        if self.members.is_empty() || have_joined && self.pending_ids.is_empty() {
             self.begin_generation(now, out);
         }
     }
 
-    /// Ends the first step. Absent members with a fixed id stay until their session ends.
+    /// Ends the join phase and removes members that did not rejoin. Static members stay until their
+    /// session expires.
     fn begin_generation(&mut self, now: Instant, out: &mut Responses<T>) {
         self.members
             .retain(|_, one| one.joining.is_some() || one.instance().is_some());
         let present = self.members.iter().filter(|(_, one)| one.joining.is_some());
         let Some((assignor, _)) = present.min_by_key(|(id, _)| **id != self.assignor) else {
             self.phase = match self.has_members() {
-                true => Phase::Joining(self.end_of_step(now)),
+                true => Phase::Joining(self.phase_deadline(now)),
                 false => Phase::Stable,
             };
             self.must_store = !self.has_members();
@@ -306,12 +322,12 @@ impl<T> Group<T> {
         self.assignor = assignor.clone();
         self.protocol = self.choose_protocol();
         self.generation = self.generation % i32::MAX + 1;
-        self.phase = Phase::Syncing(self.end_of_step(now));
+        self.phase = Phase::Syncing(self.phase_deadline(now));
         let mut waiting = Vec::new();
         for (id, member) in &mut self.members {
             member.assignment = Bytes::new();
             if let Some(token) = member.joining.take() {
-                member.heard_at = now;
+                member.last_seen_at = now;
                 waiting.push((token, id.clone()));
             }
         }
@@ -322,7 +338,8 @@ impl<T> Group<T> {
         );
     }
 
-    /// Each member votes for the first of its protocols that all members know.
+    /// Chooses the assignment protocol by vote. Each member votes for its first choice among the
+    /// protocols that all members support.
     fn choose_protocol(&self) -> String {
         let known = self.members[&self.assignor].request.protocols.iter();
         let common = known.filter(|one| {
@@ -332,9 +349,10 @@ impl<T> Group<T> {
         });
         let mut votes: Vec<(&String, usize)> = common.map(|one| (&one.name, 0)).collect();
         for member in self.members.values() {
-            let mut wishes = member.request.protocols.iter();
-            let first =
-                wishes.find_map(|wish| votes.iter().position(|(name, _)| **name == wish.name));
+            let mut preferences = member.request.protocols.iter();
+            let first = preferences.find_map(|preference| {
+                votes.iter().position(|(name, _)| **name == preference.name)
+            });
             votes[first.expect("only members with a common protocol are admitted")].1 += 1;
         }
         let winner = votes.into_iter().rev().max_by_key(|(_, count)| *count);
@@ -386,7 +404,7 @@ impl<T> Group<T> {
 
     fn check_sync(&mut self, now: Instant, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
         let instance = request.group_instance_id.as_deref();
-        self.hear(now, &request.member_id, instance, request.generation_id)?;
+        self.refresh_session(now, &request.member_id, instance, request.generation_id)?;
         let differs = |named: &Option<String>, own| named.is_some() && named.as_deref() != own;
         if let Phase::Joining(_) = self.phase {
             Err(ErrorCode::REBALANCE_IN_PROGRESS)
@@ -399,7 +417,8 @@ impl<T> Group<T> {
         }
     }
 
-    /// An administrator names only the fixed id of the member.
+    /// Removes a member and starts a rebalance. An administrator can remove a static member by
+    /// passing only `instance`, with an empty `id`.
     pub(crate) fn leave(
         &mut self,
         now: Instant,
@@ -407,7 +426,7 @@ impl<T> Group<T> {
         instance: Option<&str>,
         out: &mut Responses<T>,
     ) -> Result<(), ErrorCode> {
-        if self.promised.remove(id).is_some() {
+        if self.pending_ids.remove(id).is_some() {
             self.on_tick(now, out);
             return Ok(());
         }
@@ -415,14 +434,14 @@ impl<T> Group<T> {
         let id = named.map_or(id, String::as_str).to_owned();
         self.check_id(&id, instance)?;
         let member = self.members.remove(&id).expect("it was checked");
-        member.dismiss(ErrorCode::UNKNOWN_MEMBER_ID, out);
+        member.fail_pending(ErrorCode::UNKNOWN_MEMBER_ID, out);
         self.rebalance(now, out);
         Ok(())
     }
 
     /// Removes members whose session has ended, or that hold up a rebalance for too long.
     pub(crate) fn on_tick(&mut self, now: Instant, out: &mut Responses<T>) {
-        self.promised.retain(|_, until| now < *until);
+        self.pending_ids.retain(|_, until| now < *until);
         let is_sync_late = matches!(self.phase, Phase::Syncing(until) if until <= now);
         let before = self.members.len();
         self.members
@@ -435,7 +454,8 @@ impl<T> Group<T> {
         }
     }
 
-    /// Drops the waiting requests of closed connections. The sessions of their members run again.
+    /// Drops the pending requests of closed connections, so that those members' sessions can expire
+    /// again. Returns whether any were dropped.
     pub(crate) fn forget(&mut self, is_gone: &impl Fn(&T) -> bool) -> bool {
         let waiting = self
             .members
@@ -449,11 +469,12 @@ impl<T> Group<T> {
 
     pub(crate) fn close(self, out: &mut Responses<T>) {
         for member in self.members.into_values() {
-            member.dismiss(ErrorCode::NOT_COORDINATOR, out);
+            member.fail_pending(ErrorCode::NOT_COORDINATOR, out);
         }
     }
 
-    /// Subscriptions and partitions are shown only between rebalances, as in Kafka.
+    /// Describes the members. As in Kafka, subscriptions and assignments are omitted during a
+    /// rebalance.
     pub(crate) fn describe_members(&self) -> Vec<DescribedMember> {
         let shown = |bytes: Option<&Bytes>| {
             Some(

@@ -1,4 +1,4 @@
-//! One member of a consumer group, and the request with which it waits for the others.
+//! The state of one consumer group member, including its pending JoinGroup or SyncGroup request.
 
 use bytes::Bytes;
 use quorate_raft::{ErrorCode, Instant};
@@ -6,23 +6,23 @@ use quorate_wire::ApiResponse;
 use quorate_wire::join_group::{JoinGroupRequest, JoinGroupResponse};
 use quorate_wire::sync_group::SyncGroupResponse;
 
-/// Responses, each with the caller's name for its request.
+/// Outgoing responses, each paired with the token that identifies its request.
 pub(crate) type Responses<T> = Vec<(T, ApiResponse)>;
 
-/// The memory of a member besides its texts, about.
+/// Approximate memory overhead of a member, excluding variable-length data.
 pub(crate) const MEMBER_BYTES: usize = 2048;
-/// The same for each of its protocols.
+/// Approximate memory overhead of each protocol that a member supports.
 const PROTOCOL_BYTES: usize = 128;
 
 pub(crate) struct Member<T> {
-    /// Its newest JoinGroup.
+    /// The member's latest JoinGroup request.
     pub request: JoinGroupRequest,
     pub assignment: Bytes,
-    /// Its JoinGroup that waits for the other members.
+    /// The token of a JoinGroup request that is waiting for the other members to join.
     pub joining: Option<T>,
-    /// Its SyncGroup that waits for the assignment.
+    /// The token of a SyncGroup request that is waiting for the assignment.
     pub syncing: Option<T>,
-    pub heard_at: Instant,
+    pub last_seen_at: Instant,
 }
 
 pub(crate) fn ms(ms: i32) -> u64 {
@@ -46,7 +46,7 @@ pub(crate) fn sync_error(error_code: ErrorCode) -> ApiResponse {
     .into()
 }
 
-/// The memory that a member with this request takes, about.
+/// Estimates the memory use, in bytes, of a member that joins with `request`.
 pub(crate) fn memory_of(request: &JoinGroupRequest) -> usize {
     let protocols = request.protocols.iter().map(|protocol| {
         PROTOCOL_BYTES + protocol.name.len() + protocol.metadata.as_ref().map_or(0, Bytes::len)
@@ -68,11 +68,11 @@ impl<T> Member<T> {
             assignment,
             joining: None,
             syncing: None,
-            heard_at: now,
+            last_seen_at: now,
         }
     }
 
-    /// Its subscription for this way to assign partitions, if it knows the way.
+    /// Returns the member's subscription for an assignment protocol, if it supports that protocol.
     pub(crate) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         let found = self
             .request
@@ -86,10 +86,14 @@ impl<T> Member<T> {
         self.request.group_instance_id.as_deref()
     }
 
-    /// The end of its session. A member that waits for a response cannot send heartbeats.
+    /// Returns when the session expires. Returns `None` while the member waits for a response,
+    /// because it cannot send heartbeats then.
     pub(crate) fn expires_at(&self) -> Option<Instant> {
         let waits = self.joining.is_some() || self.syncing.is_some();
-        (!waits).then(|| self.heard_at.plus_ms(ms(self.request.session_timeout_ms)))
+        (!waits).then(|| {
+            self.last_seen_at
+                .plus_ms(ms(self.request.session_timeout_ms))
+        })
     }
 
     pub(crate) fn rebalance_timeout_ms(&self) -> u64 {
@@ -99,13 +103,13 @@ impl<T> Member<T> {
 
     pub(crate) fn end_sync(&mut self, now: Instant, response: ApiResponse, out: &mut Responses<T>) {
         if let Some(token) = self.syncing.take() {
-            self.heard_at = now;
+            self.last_seen_at = now;
             out.push((token, response));
         }
     }
 
-    /// Responds to the requests of a member that is removed or replaced.
-    pub(crate) fn dismiss(self, error: ErrorCode, out: &mut Responses<T>) {
+    /// Fails the pending requests of a member that is being removed or replaced.
+    pub(crate) fn fail_pending(self, error: ErrorCode, out: &mut Responses<T>) {
         out.extend(
             self.joining
                 .map(|token| (token, join_error(error, &self.request.member_id))),

@@ -1,13 +1,14 @@
-//! Changes of users and rules on the leader, and the request for the switch.
+//! Handles changes to users and ACL rules on the leader, and `quorate security switch`, which moves
+//! them from files into the log.
 //!
-//! The guard plans the record. Its response waits for the commit, also if nothing changes, since
-//! only a commit proves that this leader's tables were current. Then it waits a moment for a second
-//! record to reach the other voters: that one brings them the high watermark, so a new user can log
-//! in at each of them.
+//! Access control computes the edits, and the leader appends them as a record. The response waits
+//! for the commit even if nothing changes, because only a commit proves that this leader's tables
+//! were current. It then waits briefly for a second, empty record to reach the other voters. That
+//! record brings them the new high watermark, so a new user can log in at any of them.
 
 use super::access_import::{AccessImport, append, late, refused};
 use super::broker::Broker;
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{Refusal, features_response, not_leader};
 use crate::replica::Replica;
 use crate::work::response::Answer;
@@ -16,25 +17,26 @@ use quorate_security::{answer_without_security, is_in_use};
 use quorate_wire::update_features::{ACCESS_FEATURE, UpdateFeaturesRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
 
-/// How long a change waits for its commit. Our commands wait 5 s for the response.
+/// Timeout for committing a change. It is below the 5 s for which the CLI waits for a response.
 const COMMIT_WAIT_MS: u64 = 4_000;
 
-/// How long a committed change waits for the other voters.
-const SPREAD_WAIT_MS: u64 = 500;
+/// Maximum time that a response is delayed while a committed change propagates to other voters.
+const PROPAGATION_WAIT_MS: u64 = 500;
 
-/// How soon the next steps are tried again.
+/// Interval at which pending changes are retried.
 const RETRY_MS: u64 = 50;
 
-/// Changes that may wait at a time.
+/// Maximum number of pending changes.
 const WAITING_MAX: usize = 1024;
 
 enum Step {
-    /// The switch waits for the gate and the import. The files must have this checksum.
+    /// Waiting for the log version upgrade and the import of the security files, which must have
+    /// the given checksum.
     Gate(i64),
-    /// The log must be committed up to here. Then the response holds.
+    /// Waiting for the high watermark to reach the given offset, which makes the response valid.
     Commit(Offset, Box<ApiResponse>),
-    /// The voters should have the log up to here.
-    Spread(Offset, Box<ApiResponse>),
+    /// Waiting for the other voters to replicate the log up to the given offset.
+    Propagate(Offset, Box<ApiResponse>),
 }
 
 struct Change {
@@ -51,8 +53,8 @@ pub(super) struct AccessChanges {
     import: AccessImport,
 }
 
-impl Waits for AccessChanges {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for AccessChanges {
+    fn needs_polling(&self) -> bool {
         !self.waiting.is_empty() || self.import.is_running()
     }
 
@@ -67,7 +69,7 @@ impl Waits for AccessChanges {
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
         self.import = AccessImport::default();
         responses.extend(self.waiting.drain(..).map(|change| match change.step {
-            Step::Spread(_, response) => change.requester.answer(*response),
+            Step::Propagate(_, response) => change.requester.answer(*response),
             _ => refuse(change.requester, &change.request, &not_leader()),
         }));
     }
@@ -77,19 +79,20 @@ fn refuse(requester: Requester, request: &ApiRequest, refusal: &Refusal) -> Answ
     requester.answer(requester.refusal(request, refusal.error, &refusal.message))
 }
 
-/// Whether the request asks for the switch.
+/// Returns whether the request asks to move users and ACL rules into the log.
 pub(super) fn is_switch(request: &UpdateFeaturesRequest) -> bool {
     matches!(&request.feature_updates[..], [one] if one.feature.starts_with(ACCESS_FEATURE))
 }
 
-/// Whether the log has the users and rules, and a guard has checked the request.
+/// Returns whether users and ACL rules are stored in the log, and the request has passed access
+/// control.
 pub(super) fn is_for_log(cx: &Context, requester: Requester) -> bool {
     let tables = cx.replica.derived.replay.state().access.as_deref();
     requester.origin.slot.access().generation != 0 && tables.is_some_and(is_in_use)
 }
 
 impl AccessChanges {
-    /// Takes a change of users or rules.
+    /// Handles a request that changes users or ACL rules.
     pub(super) fn take(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
         let Some(guard) = cx
             .broker
@@ -114,7 +117,7 @@ impl AccessChanges {
         self.begin(cx, requester, request, step);
     }
 
-    /// Takes the request of `quorate security switch`.
+    /// Handles the request sent by `quorate security switch`.
     pub(super) fn switch(
         &mut self,
         cx: &mut Context,
@@ -163,7 +166,8 @@ impl AccessChanges {
         }
     }
 
-    /// Takes the next steps. The guard must know the high watermark.
+    /// Advances all pending changes. Access control must already reflect the current high
+    /// watermark.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         if self.waiting.is_empty() {
             return;
@@ -175,7 +179,7 @@ impl AccessChanges {
             let (raft, is_late) = (cx.replica.raft(), change.deadline <= cx.now.instant);
             let step = match change.step {
                 Step::Gate(checksum) => {
-                    (self.import.pursue(cx, checksum, is_late)).map(|end| match end {
+                    (self.import.advance_switch(cx, checksum, is_late)).map(|end| match end {
                         Some(end) => {
                             Step::Commit(end, features_response(&[ACCESS_FEATURE], Ok(())).into())
                         }
@@ -183,7 +187,7 @@ impl AccessChanges {
                     })
                 }
                 Step::Commit(end, response) if Some(end) <= raft.high_watermark() => {
-                    change.deadline = cx.now.instant.plus_ms(SPREAD_WAIT_MS);
+                    change.deadline = cx.now.instant.plus_ms(PROPAGATION_WAIT_MS);
                     let is_alone = raft.voters().len() == 1;
                     let second = || append(cx, &[]).unwrap_or(end);
                     let end = if is_alone {
@@ -191,7 +195,7 @@ impl AccessChanges {
                     } else {
                         *filler.get_or_insert_with(second)
                     };
-                    Ok(Step::Spread(end, response))
+                    Ok(Step::Propagate(end, response))
                 }
                 Step::Commit(..) if is_late => Err(late(
                     "a majority has not stored the change yet. It takes effect if it is committed",
@@ -202,8 +206,8 @@ impl AccessChanges {
                 Err(refusal) => {
                     (cx.responses).push(refuse(change.requester, &change.request, &refusal));
                 }
-                Ok(Step::Spread(end, response))
-                    if change.deadline <= cx.now.instant || has_spread(cx, end) =>
+                Ok(Step::Propagate(end, response))
+                    if change.deadline <= cx.now.instant || has_propagated(cx, end) =>
                 {
                     cx.respond(change.requester, *response);
                 }
@@ -212,13 +216,13 @@ impl AccessChanges {
         }
     }
 
-    /// Takes the next step of an import, and begins that of a new quorum.
+    /// Advances the import of users and ACL rules, starting it automatically in a new quorum.
     pub(super) fn follow_import(&mut self, cx: &mut Context) {
         self.import.step(cx);
     }
 }
 
-fn has_spread(cx: &Context, end: Offset) -> bool {
+fn has_propagated(cx: &Context, end: Offset) -> bool {
     let raft = cx.replica.raft();
     raft.voters()
         .voters()

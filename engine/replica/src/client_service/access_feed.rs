@@ -1,4 +1,11 @@
-//! Passes the log's users and rules to the guard, and tells it whether they are current.
+//! Publishes the log's users and ACL rules to access control, and tracks whether they are current.
+//!
+//! Access control receives two versions of the access tables: the one at the end of the log, and
+//! the latest committed one. A node that has lost contact with the leader could miss a revoked
+//! permission, so the tables count as current only if the node was recently caught up. Otherwise
+//! they are marked as unsure until the node has caught up and the fetched changes are committed.
+//!
+//! The feed also strips these records from the batches that consumers read.
 
 use crate::now::Now;
 use crate::replica::{CAUGHT_UP_WITHIN_MS, Replica};
@@ -11,61 +18,61 @@ use quorate_storage::AccessTables;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// After a pause, the time in which a node reads all that waits in its sockets.
-const DOUBT_MS: u64 = 100;
+/// Time allowed after a process pause for draining stale messages from the sockets.
+const STALE_INPUT_MS: u64 = 100;
 
 type Tables = Option<Arc<AccessTables>>;
 
 #[derive(Default)]
 pub(crate) struct AccessFeed {
-    /// The guard has this.
-    told: LoggedAccess,
-    /// Versions of the tables, each with the high watermark from which on it is committed.
+    /// The state most recently published to access control.
+    published: LoggedAccess,
+    /// Uncommitted versions of the access tables, each with the high watermark that commits it.
     uncommitted: VecDeque<(Offset, Tables)>,
-    /// Some version was committed since the start, so `told.committed` is known.
+    /// Whether any version of the access tables is known to be committed since the node started.
     knows_committed: bool,
-    /// The tables at the end of the log, also during an import, and the generation of that log.
+    /// The access tables last seen at the end of the log, including a partial import.
     seen: Tables,
     generation: Option<Generation>,
-    /// No record of users or rules is at or after this offset.
+    /// An exclusive upper bound on the offsets of user and ACL records.
     records_end: Offset,
-    /// The log has all that a leader had committed at this time.
+    /// The latest time at which the local log is known to have been caught up with a leader.
     caught_up_at: Option<Instant>,
-    /// A high watermark of the leader that the log lacks, and when it was heard.
+    /// A leader high watermark that the local log has not reached yet, and when it was received.
     awaited: Option<(Offset, Instant)>,
-    /// The end of the log when a closed node caught up.
+    /// The log end offset at the moment when a node with stale access tables caught up.
     caught_up_end: Option<Offset>,
     followed_at: Instant,
-    /// The process was paused, so messages up to this time may have waited for long.
-    doubts_until: Instant,
-    /// Checks of an earlier generation of the guard lack changes that other leaders have made.
+    /// Messages received before this time may be stale, because the process was paused.
+    stale_until: Instant,
+    /// The oldest access control generation that includes all changes made by other leaders.
     valid_from: u64,
 }
 
 impl AccessFeed {
-    /// Whether a commit can bring news.
+    /// Returns whether any change to the access tables is waiting to be committed.
     pub(super) fn awaits_commit(&self) -> bool {
         !self.uncommitted.is_empty()
     }
 
-    /// When the tables stop being current, unless a leader is heard. It comes soon enough to tell
-    /// an idle node from a paused one.
+    /// Returns when to check again that the access tables are current. Checks are frequent enough
+    /// to distinguish an idle process from a paused one.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let is_serving = self.told.newest.is_some() && !self.told.is_unsure;
+        let is_serving = self.published.newest.is_some() && !self.published.is_unsure;
         let at = self.caught_up_at.filter(|_| is_serving)?;
         let look = self.followed_at.plus_ms(CAUGHT_UP_WITHIN_MS / 2);
         Some(at.plus_ms(CAUGHT_UP_WITHIN_MS + 1).min(look))
     }
 
-    /// Whether the rights of a request were checked before this node had the changes of an earlier
-    /// leader. Such a request may have waited through an election.
+    /// Returns whether a request was authorized before this node had received an earlier leader's
+    /// access changes. This can happen to a request that waited through an election.
     #[inline]
     pub(super) fn is_outdated(&self, origin: Origin) -> bool {
         let checked = origin.slot.access().generation;
         checked != 0 && u64::from(checked) < self.valid_from
     }
 
-    /// Takes the users and rules out of the batches that a consumer reads from `from` on.
+    /// Strips user and ACL data from batches that a consumer reads, starting at offset `from`.
     #[inline]
     pub(super) fn hide(&self, replica: &Replica, from: Offset, records: &mut [Bytes]) {
         let is_known = self.generation == Some(replica.raft().generation())
@@ -77,12 +84,13 @@ impl AccessFeed {
         }
     }
 
-    /// Call it before a change gets its response, and in each full turn.
+    /// Brings access control up to date with the log. Call this in every full iteration, and before
+    /// responding to an access change.
     pub(super) fn follow(&mut self, now: Now, replica: &mut Replica, guard: Option<&Guard>) {
         let versions = std::mem::take(&mut replica.access_versions).into_iter();
         let replica = &*replica;
         let raft = replica.raft();
-        let mut news = self.told.clone();
+        let mut news = self.published.clone();
         if self.generation != Some(raft.generation()) {
             self.uncommitted.clear();
             self.generation = None;
@@ -111,18 +119,19 @@ impl AccessFeed {
             || raft.log_end_offset() == Offset(0);
         let is_current = self.is_current(now.instant, replica);
         news.is_unsure = !self.may_serve(is_current, raft.log_end_offset()) && may_be_switched;
-        if news != self.told {
+        if news != self.published {
             let generation = guard.map_or(0, |guard| guard.follow_log(&news));
             if is_switched && raft.role() != Role::Leader {
                 self.valid_from = generation;
             }
-            self.told = news;
+            self.published = news;
         }
     }
 
-    /// A closed node opens only when the changes that it has fetched count as committed.
+    /// Returns whether the access tables are fresh enough to serve clients. A node that was stale
+    /// resumes only once the changes it fetched while catching up are committed.
     fn may_serve(&mut self, is_current: bool, log_end: Offset) -> bool {
-        if !is_current || !self.told.is_unsure {
+        if !is_current || !self.published.is_unsure {
             self.caught_up_end = None;
             return is_current;
         }
@@ -133,21 +142,19 @@ impl AccessFeed {
     fn is_current(&mut self, now: Instant, replica: &Replica) -> bool {
         let (raft, end) = (replica.raft(), replica.raft().log_end_offset());
         let idle_ms = now.ms_since(std::mem::replace(&mut self.followed_at, now));
-        let is_serving = self.told.newest.is_some() && !self.told.is_unsure;
+        let is_serving = self.published.newest.is_some() && !self.published.is_unsure;
         let is_alone = raft.role() == Role::Leader && raft.voters().len() == 1;
         if is_serving && !is_alone && idle_ms > CAUGHT_UP_WITHIN_MS {
-            self.doubts_until = now.plus_ms(DOUBT_MS);
+            self.stale_until = now.plus_ms(STALE_INPUT_MS);
         }
-        // After a truncation, the tables lack the newest records until they are made again.
+        // After a truncation, the tables lack the newest records until they are rebuilt.
         if replica.derived_state().is_some() {
             let leads = raft.leads_for_sure(now) && raft.high_watermark().is_some();
             let had_all = raft.behind_ms(now).map(|ms| now.minus_ms(ms));
-            // Under full load, a follower can keep a short distance for good.
+            // Under full load, a follower may stay slightly behind indefinitely.
             let reached = self.awaited.take_if(|(awaited, _)| *awaited <= end);
             let times = [leads.then_some(now), had_all, reached.map(|(_, at)| at)];
-            let times = times
-                .into_iter()
-                .filter(|at| *at >= Some(self.doubts_until));
+            let times = times.into_iter().filter(|at| *at >= Some(self.stale_until));
             self.caught_up_at = times.fold(self.caught_up_at, Option::max);
         } else if raft.role() != Role::Follower {
             return false;
@@ -172,16 +179,16 @@ mod tests {
     #[test]
     fn a_closed_node_opens_when_the_changes_that_it_has_fetched_are_committed() {
         let mut feed = AccessFeed::default();
-        feed.told.is_unsure = true;
+        feed.published.is_unsure = true;
         feed.uncommitted.push_back((Offset(10), None));
         assert!(!feed.may_serve(false, Offset(5)));
         assert!(!feed.may_serve(true, Offset(10)));
-        // Later changes do not keep it closed.
+        // Later changes do not delay the reopening.
         feed.uncommitted.push_back((Offset(11), None));
         assert!(!feed.may_serve(true, Offset(11)));
         feed.uncommitted.pop_front();
         assert!(feed.may_serve(true, Offset(11)));
-        feed.told.is_unsure = false;
+        feed.published.is_unsure = false;
         assert!(feed.may_serve(true, Offset(11)) && !feed.may_serve(false, Offset(11)));
     }
 }

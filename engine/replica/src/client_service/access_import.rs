@@ -1,19 +1,21 @@
-//! Imports the leader's files of users and rules into the log: after the gate for formats, or as
-//! the first records of a new quorum. Each record waits for the commit of the one before it.
+//! Imports the leader's user and ACL files into the log.
+//!
+//! The import runs once all voters support the required log version, or at the start of a new
+//! quorum. Each record is appended only after the previous one is committed.
 
 use super::context::Context;
 use super::refusals::{Refusal, named, not_leader};
 use quorate_raft::{ACCESS_IN_LOG, ErrorCode, Offset, VoterChangeError};
 use quorate_security::{Guard, Import, SecurityError};
 
-/// The import of one leadership.
+/// The state of the user and ACL import. It is reset when leadership is lost.
 #[derive(Default)]
 pub(super) struct AccessImport {
-    /// With the end of its last record.
+    /// The import in progress, and the end offset of the last record it appended.
     running: Option<(Import, Offset)>,
-    /// Why the last one has ended, until a client has heard of it.
+    /// The error that ended the last import, kept until it is reported to a client.
     failure: Option<Refusal>,
-    has_tried_founding: bool,
+    has_tried_bootstrap: bool,
 }
 
 pub(super) fn refused(text: impl Into<String>) -> Refusal {
@@ -28,7 +30,7 @@ fn failed(error: SecurityError) -> Refusal {
     refused(error.to_string())
 }
 
-/// Appends a record with these edits, or a filler if there are none. Returns the end of the log.
+/// Appends an access record with `edits`, which may be empty. Returns the new log end offset.
 pub(super) fn append(cx: &mut Context, edits: &[u8]) -> Result<Offset, Refusal> {
     if cx.replica.is_disk_full() {
         let text = "the disk of the leader is full, so nothing was changed. Free disk space";
@@ -67,9 +69,10 @@ impl AccessImport {
         self.running.is_some()
     }
 
-    /// Takes the next step of the switch for a client. Nothing is changed before all checks have
-    /// passed. Returns the offset whose commit completes the switch, once there is one.
-    pub(super) fn pursue(
+    /// Advances an import that a client requested. Nothing is changed until all checks have passed.
+    ///
+    /// Once the import is fully appended, returns the offset that the high watermark must reach.
+    pub(super) fn advance_switch(
         &mut self,
         cx: &mut Context,
         checksum: i64,
@@ -111,18 +114,18 @@ impl AccessImport {
         }
     }
 
-    /// Appends the next record if it is due. The first leader of a secured `quorate start` begins
-    /// the import by itself.
+    /// Appends the next import record if the previous one is committed. The first leader of a
+    /// secured `quorate start` quorum starts the import automatically.
     pub(super) fn step(&mut self, cx: &mut Context) {
         let Some(guard) = cx.broker.options.guard.as_deref() else {
             return;
         };
-        let founds = !self.has_tried_founding
+        let bootstraps = !self.has_tried_bootstrap
             && !self.is_running()
             && cx.replica.may_begin_with_access()
             && guard.has_users_or_rules();
-        self.has_tried_founding |= founds;
-        let begun = founds.then(|| {
+        self.has_tried_bootstrap |= bootstraps;
+        let begun = bootstraps.then(|| {
             check_followers(cx)?;
             self.running = Some((guard.begin_import(None).map_err(failed)?, Offset(0)));
             Ok(())
@@ -136,8 +139,8 @@ impl AccessImport {
                  run `quorate security switch`",
                 refusal.message
             );
-            // A later client must not hear of the founding.
-            self.failure = Some(refusal).filter(|_| !founds);
+            // A failure during bootstrap must not be reported to an unrelated client later.
+            self.failure = Some(refusal).filter(|_| !bootstraps);
         }
     }
 

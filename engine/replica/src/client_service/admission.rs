@@ -1,11 +1,13 @@
-//! Decides the fate of one batch of a producer. The order of the checks is: duplicate, sequence,
-//! conditions.
+//! Decides whether a produced batch is appended. Duplicates are detected first, then sequence
+//! numbers are checked, and then conditions.
 
 use super::context::{Context, Requester};
-use super::final_errors::{Judgement, Numbered, OpenBatches, RefusedBatches, is_retriable};
+use super::final_errors::{
+    BatchIdentity, OpenBatches, RefusedBatches, SequenceDecision, is_retriable,
+};
 use super::known_errors::known_error;
 use crate::replica::{AppendError, ProduceError, Produced, Replica};
-use crate::work::batch_check::{NOT_ADMITTED, Verdicts};
+use crate::work::batch_check::{NOT_ADMITTED, ValidationResults};
 use bytes::Bytes;
 use quorate_format::{
     BatchError, BatchInfo, Codec, Decompressor, FailedCondition, LoggedRefusal, inspect_produced,
@@ -16,17 +18,16 @@ use quorate_storage::tail::NewBatch;
 use quorate_wire::ApiKey;
 use quorate_wire::produce::RecordError;
 
-/// First version in which zstd is known to all readers (KIP-110;
-/// `ProduceRequest.validateRecords`).
+/// The first Produce version that allows zstd (KIP-110, `ProduceRequest.validateRecords`).
 const ZSTD_SINCE_VERSION: i16 = 7;
 
-/// A batch that is not taken.
+/// The error to report for a rejected batch.
 pub(super) struct Refusal {
     pub error_code: ErrorCode,
     pub message: Option<String>,
     pub records: Vec<RecordError>,
     failed: Option<FailedCondition>,
-    /// The response waits for the commit of the record at this offset.
+    /// The offset of the record that stores this rejection. The response waits for its commit.
     pub logged_at: Option<Offset>,
 }
 
@@ -41,7 +42,7 @@ impl Refusal {
         }
     }
 
-    /// Whether a condition has failed, and the log has no room for the refusal.
+    /// Returns whether this is a failed condition that could not be recorded in the log.
     pub(super) fn is_unlogged_condition(&self) -> bool {
         self.error_code == ErrorCode::OFFSET_OUT_OF_RANGE && self.logged_at.is_none()
     }
@@ -65,7 +66,8 @@ impl Refusal {
         match error {
             AppendError::Produce(error) => Self::of_replica(requester, error),
             AppendError::Invalid(error) => Self::of_batch(error),
-            // Produce has this code for nothing else, and some clients show only the code.
+            // Produce uses this code for nothing else, which matters because some clients show only
+            // the code.
             AppendError::Failed(failed) => Self {
                 failed: Some(failed),
                 ..Self::new(ErrorCode::OFFSET_OUT_OF_RANGE, error)
@@ -98,14 +100,14 @@ impl Refusal {
         self
     }
 
-    /// Refuses a batch if it has any of these errors.
+    /// Combines `errors` into one rejection, or returns `Ok` if there are none.
     fn if_any(mut errors: impl Iterator<Item = BatchError>) -> Result<(), Self> {
         let first = errors.next().map(Self::of_batch);
         first.map_or(Ok(()), |first| Err(errors.fold(first, Self::naming)))
     }
 }
 
-/// The refused and the open batches of idempotent producers.
+/// Tracks the rejected and unresolved batches of idempotent producers.
 #[derive(Default)]
 pub(super) struct Admission {
     refused: RefusedBatches,
@@ -113,15 +115,15 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    /// Checks a batch whole and appends it, unless it is there already. `verdicts` know the
-    /// compressed records of the batch at `place`.
+    /// Validates a batch and appends it unless it is a duplicate. `validation` holds the validation
+    /// results for compressed batches, and `place` is this batch's index in the request.
     pub(super) fn append(
         &mut self,
         cx: &mut Context,
         requester: Requester,
         records: Option<Bytes>,
-        numbered: Option<Numbered>,
-        (verdicts, place): (&Verdicts, usize),
+        numbered: Option<BatchIdentity>,
+        (validation, place): (&ValidationResults, usize),
     ) -> Result<Produced, Refusal> {
         let Some(records) = records else {
             return Err(Refusal::new(
@@ -138,15 +140,15 @@ impl Admission {
         };
         let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
         let checked = checked.and_then(|found| {
-            check_rules(cx, requester, &records, found.0, || verdicts.of(place)).map(|()| found)
+            check_rules(cx, requester, &records, found.0, || validation.of(place)).map(|()| found)
         });
         let now = cx.now;
         let append = |replica: &mut Replica, found| {
             let batch = NewBatch::of_frame(records, requester.origin.frame_bytes);
-            let produced = replica.append_if_met(now, batch, found, verdicts.keys_of(place));
+            let produced = replica.append_if_met(now, batch, found, validation.keys_of(place));
             produced.map_err(|error| Refusal::of_append(requester, error))
         };
-        // The numbers of a corrupt batch prove nothing, and its retry may be sound.
+        // The sequence numbers of a corrupt batch are unreliable, and its retry may be intact.
         let is_corrupt = matches!(&checked, Err(no) if no.error_code == ErrorCode::CORRUPT_MESSAGE);
         let Some(batch) = numbered.filter(|_| !is_corrupt) else {
             return append(cx.replica, checked?).map_err(|refusal| {
@@ -159,16 +161,18 @@ impl Admission {
             });
         };
         let out_of_order = match cx.replica.find_produced(cx.now, &batch.numbers) {
-            // The log has it, even if the rules have changed since. It has no malformed batch.
+            // A duplicate succeeds even if the rules have changed since. A malformed batch cannot
+            // be a duplicate, because the log contains none.
             Ok(Some(found)) => {
                 let malformed = checked.err().filter(|_| is_malformed);
                 return malformed.map_or(Ok(found), Err);
             }
-            // The log takes any numbers of a producer that it may have forgotten. This one is new.
+            // The log accepts any sequence number from an unknown producer, whose state may have
+            // expired. This producer is known to be new, so it must start at 0.
             Ok(None)
                 if self
                     .open
-                    .is_behind_first(cx.now.instant, requester.line(), &batch)
+                    .is_behind_first(cx.now.instant, requester.connection(), &batch)
                     && !cx.replica.knows_producer(batch.numbers.producer_id) =>
             {
                 Some(SequenceError::OutOfOrder {
@@ -181,27 +185,34 @@ impl Admission {
             Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
             Err(error) => return Err(Refusal::of_replica(requester, error)),
         };
-        let (line, epoch) = (requester.line(), cx.replica.raft().epoch());
+        let (connection, epoch) = (requester.connection(), cx.replica.raft().epoch());
         let state = cx
             .replica
             .derived_state()
             .expect("it has judged the sequence");
-        self.refused
-            .follow(now.instant, line, epoch, batch.numbers.producer_id, state);
-        let judgement = self
-            .refused
-            .judge(cx.now.instant, line, epoch, &batch, out_of_order);
-        let gap_start = match judgement {
-            Judgement::Next { gap_start } => gap_start,
-            Judgement::Sequence(error) => return Err(Refusal::of_replica(requester, error.into())),
-            Judgement::BehindRefused => {
+        self.refused.follow(
+            now.instant,
+            connection,
+            epoch,
+            batch.numbers.producer_id,
+            state,
+        );
+        let decision =
+            self.refused
+                .check_sequence(cx.now.instant, connection, epoch, &batch, out_of_order);
+        let gap_start = match decision {
+            SequenceDecision::Next { gap_start } => gap_start,
+            SequenceDecision::Sequence(error) => {
+                return Err(Refusal::of_replica(requester, error.into()));
+            }
+            SequenceDecision::BehindRefused => {
                 return Err(Refusal::new(
                     ErrorCode::NOT_ENOUGH_REPLICAS,
                     "an earlier batch of this producer was refused. Send this batch again",
                 ));
             }
-            Judgement::Again(code, message, logged_at) => {
-                // Only a new check names the records.
+            SequenceDecision::Again(code, message, logged_at) => {
+                // Only the fresh validation result identifies the offending records.
                 let same = checked.err().filter(|fresh| fresh.error_code == code);
                 let refusal = same.unwrap_or_else(|| Refusal::new(code, message));
                 return Err(Refusal {
@@ -222,7 +233,8 @@ impl Admission {
         }
     }
 
-    /// Stores a final error, so that a retry gets the same one. `numbers` name the batch.
+    /// Records a non-retriable error, so that a retry gets the same one. `numbers` identifies the
+    /// batch.
     fn refuse(
         &mut self,
         cx: &mut Context,
@@ -253,7 +265,7 @@ impl Admission {
             );
             self.refused.remember(
                 cx.now.instant,
-                requester.line(),
+                requester.connection(),
                 epoch,
                 (record, message),
                 state,

@@ -1,13 +1,13 @@
-//! The way of a Produce request: it may wait for a leader (`held.rs`), is checked (`checks.rs`),
-//! and is appended and waits for its commit (`produce.rs`).
+//! The Produce pipeline. A request may first wait for an election (`held.rs`). It is then validated
+//! (`checks.rs`), appended, and acknowledged after its commit (`produce.rs`).
 
 use super::broker::Broker;
-use super::checks::{Checks, Line};
-use super::context::{Context, Requester, Waits};
+use super::checks::{Checks, ConnectionQueue};
+use super::context::{Context, PendingRequests, Requester};
 use super::held::Held;
 use super::produce::Commits;
 use crate::replica::Replica;
-use crate::work::batch_check::{BatchCheck, CheckId, Verdicts};
+use crate::work::batch_check::{BatchCheck, CheckId, ValidationResults};
 use crate::work::response::Answer;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::produce::ProduceRequest;
@@ -20,9 +20,9 @@ pub(super) struct Appends {
     commits: Commits,
 }
 
-impl Waits for Appends {
-    fn needs_each_turn(&self) -> bool {
-        self.held.len() > 0 || self.checks.has_ready() || self.commits.needs_each_turn()
+impl PendingRequests for Appends {
+    fn needs_polling(&self) -> bool {
+        self.held.len() > 0 || self.checks.has_ready() || self.commits.needs_polling()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
@@ -54,27 +54,28 @@ impl Appends {
         self.commits.len() > 0
     }
 
-    /// A Produce came in: it is checked and appended, or gets in line, or waits for a leader.
+    /// Validates and appends a Produce request, or queues it if it must wait for a worker thread or
+    /// an election.
     pub(super) fn take(
         &mut self,
         cx: &mut Context,
         requester: Requester,
         request: &mut ProduceRequest,
     ) {
-        if let Some(line) = self.checks.line_of(requester) {
-            return line.push_back((requester, take(request)));
+        if let Some(queue) = self.checks.queue_of(requester) {
+            return queue.push_back((requester, take(request)));
         }
         if !cx.broker.refuses_appends && self.held.must_wait(cx.now.instant, cx.replica) {
             return self.held.push(requester, take(request));
         }
         let rules = (cx.broker.options.rules, cx.replica.key_rules());
-        // A node that does not lead refuses every batch, whatever is in it.
-        let verdicts = match cx.broker.takes_appends(cx.replica) {
-            true => self.checks.at_once(rules, request),
-            false => Some(Verdicts::default()),
+        // A non-leader rejects every batch, so validation is unnecessary.
+        let validation = match cx.broker.takes_appends(cx.replica) {
+            true => self.checks.check_inline(rules, request),
+            false => Some(ValidationResults::default()),
         };
-        match verdicts {
-            Some(verdicts) => self.commits.produce(cx, requester, request, &verdicts),
+        match validation {
+            Some(validation) => self.commits.produce(cx, requester, request, &validation),
             None => self.checks.hand_out(rules, requester, take(request)),
         }
     }
@@ -88,25 +89,26 @@ impl Appends {
         cx: &mut Context,
         id: CheckId,
         mut request: ProduceRequest,
-        verdicts: &Verdicts,
+        validation: &ValidationResults,
     ) {
-        let Some(Line { first, mut others }) = self.checks.finish(id) else {
+        let Some(ConnectionQueue { first, mut others }) = self.checks.finish(id) else {
             return;
         };
         match self.held.must_wait(cx.now.instant, cx.replica) {
             true => self.held.push(first, request),
-            false => self.commits.produce(cx, first, &mut request, verdicts),
+            false => self.commits.produce(cx, first, &mut request, validation),
         }
         while let Some((requester, mut request)) = others.pop_front() {
             self.take(cx, requester, &mut request);
-            if let Some(line) = self.checks.line_of(first) {
-                *line = others;
+            if let Some(queue) = self.checks.queue_of(first) {
+                *queue = others;
                 return;
             }
         }
     }
 
-    /// Serves the appends that waited, once it is known who leads. Call it in each turn.
+    /// Resumes the appends held during an election once the leader is known. Call this in every
+    /// iteration.
     pub(super) fn serve_held(&mut self, cx: &mut Context) {
         let released = self
             .held

@@ -1,12 +1,12 @@
-//! Requests that change the voters: single ones (KIP-853), reassignments (KIP-455), and the upgrade
-//! that moves the voters into the log (KIP-584).
+//! Handles requests that reconfigure the quorum: single voter changes (KIP-853), reassignments
+//! (KIP-455), the upgrade that moves the voter set into the log (KIP-584), and log settings.
 //!
-//! The core decides. A request that it cannot take yet is tried again until its time is over, and
-//! one that it took gets a response after the commit.
+//! The Raft core decides whether a change is allowed. A change that it cannot accept yet is retried
+//! until the request times out. An accepted change is normally acknowledged after its commit.
 
 use super::broker::Broker;
 use super::configs::{PolicyResponse, policy_change, sets_conditions, store_changes, with_changes};
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{
     Refusal, add_response, code_and_text, features_response, named, not_leader,
     reassignment_response, remove_response,
@@ -29,59 +29,64 @@ use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::update_features::UpdateFeaturesRequest;
 use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS, TargetError};
 
-/// The longest that a request is held, whatever it asks for: less than a client waits for a
-/// response.
+/// Upper limit on a request's timeout, chosen to be shorter than clients wait for a response.
 const WAIT_MAX_MS: u64 = 20_000;
 
-/// How long one is held that does not say.
+/// Timeout for requests that do not specify one.
 const WAIT_MS: u64 = 10_000;
 
-/// The same for a policy. Our commands wait 5 s for the response, which must name the obstacle.
+/// Timeout for a policy change. It is below the CLI's 5 s, so that the user sees what blocked the
+/// change.
 const POLICY_WAIT_MS: u64 = 4_000;
 
-/// How soon the core is asked again.
+/// Interval at which pending changes are retried.
 const RETRY_MS: u64 = 50;
 
-/// Requests that may wait at a time.
+/// Maximum number of pending requests.
 const WAITING_MAX: usize = 64;
 
-/// What a client wants.
+/// The reconfiguration that a client requested.
 #[derive(Debug)]
-enum Wish {
-    /// Another voter, fewer, or one elsewhere. The response comes after the append if `is_hasty`.
-    Change { change: VoterChange, is_hasty: bool },
-    /// The voters in the log.
+enum ChangeKind {
+    /// Add, remove or update one voter. If `acks_early` is set, the response does not wait for the
+    /// commit.
+    Change {
+        change: VoterChange,
+        acks_early: bool,
+    },
+    /// Move the voter set into the log (`kraft.version` 1).
     Upgrade { feature: String },
-    /// These voters.
+    /// Replace the voter set with `target`.
     Reassign { topic: String, target: Vec<NodeId> },
-    /// The voters before the reassignment.
+    /// Cancel the reassignment and return to the previous voter set.
     Cancel { topic: String },
-    /// How much of the log is kept. Another request may change other settings while this one waits.
+    /// Change the log's cleanup or condition settings. Only the changed keys are kept, because
+    /// another request may change other settings in the meantime.
     Policy {
         changes: Vec<AlteredConfig>,
         response: PolicyResponse,
     },
 }
 
-/// A request that waits.
+/// A pending reconfiguration request.
 #[derive(Debug)]
 struct Change {
     requester: Requester,
-    wish: Wish,
+    kind: ChangeKind,
     deadline: Instant,
-    /// The record that does it.
+    /// The offset of the record that makes the change, once it is appended.
     written: Option<Offset>,
 }
 
-/// All requests that wait.
+/// All pending reconfiguration requests.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     waiting: Vec<Change>,
     retry_at: Option<Instant>,
 }
 
-impl Waits for Changes {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for Changes {
+    fn needs_polling(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -162,12 +167,12 @@ impl Changes {
                 versions: (*KRAFT_VERSIONS.start(), *KRAFT_VERSIONS.end()),
             }]);
         }
-        let wish = Wish::Change {
+        let kind = ChangeKind::Change {
             change: VoterChange::Add(Voter { key, endpoint }),
-            is_hasty: !request.ack_when_committed,
+            acks_early: !request.ack_when_committed,
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(cx, requester, wish, wait_ms);
+        self.take_change(cx, requester, kind, wait_ms);
     }
 
     pub(super) fn remove_voter(
@@ -182,11 +187,11 @@ impl Changes {
             return cx.respond(requester, remove_response(Err(refusal)));
         }
         let key = ReplicaKey::new(request.voter_id, request.voter_directory_id);
-        let wish = Wish::Change {
+        let kind = ChangeKind::Change {
             change: VoterChange::Remove(key),
-            is_hasty: false,
+            acks_early: false,
         };
-        self.take_change(cx, requester, wish, WAIT_MS);
+        self.take_change(cx, requester, kind, WAIT_MS);
     }
 
     pub(super) fn update_features(
@@ -231,11 +236,11 @@ impl Changes {
         if level == current && is_committed || request.validate_only {
             return cx.respond(requester, features_response(&names, Ok(())));
         }
-        let wish = Wish::Upgrade {
+        let kind = ChangeKind::Upgrade {
             feature: update.feature.clone(),
         };
         let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
-        self.take_change(cx, requester, wish, wait_ms);
+        self.take_change(cx, requester, kind, wait_ms);
     }
 
     pub(super) fn alter_reassignment(
@@ -279,14 +284,14 @@ impl Changes {
         let topic = request.topics.into_iter().next();
         let topic = topic.expect("it was checked");
         let partition = topic.partitions.into_iter().next();
-        let wish = match partition.and_then(|partition| partition.replicas) {
-            Some(target) => Wish::Reassign {
+        let kind = match partition.and_then(|partition| partition.replicas) {
+            Some(target) => ChangeKind::Reassign {
                 topic: topic.name,
                 target,
             },
-            None => Wish::Cancel { topic: topic.name },
+            None => ChangeKind::Cancel { topic: topic.name },
         };
-        self.take_change(cx, requester, wish, wait_ms);
+        self.take_change(cx, requester, kind, wait_ms);
     }
 
     pub(super) fn alter_configs(
@@ -299,7 +304,7 @@ impl Changes {
             self.take_change(
                 cx,
                 requester,
-                Wish::Policy { changes, response },
+                ChangeKind::Policy { changes, response },
                 POLICY_WAIT_MS,
             );
         }
@@ -311,14 +316,20 @@ impl Changes {
         }
     }
 
-    fn take_change(&mut self, cx: &mut Context, requester: Requester, wish: Wish, wait_ms: u64) {
+    fn take_change(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        kind: ChangeKind,
+        wait_ms: u64,
+    ) {
         let wait_ms = match wait_ms {
             _ if self.waiting.len() >= WAITING_MAX => 0,
             _ => wait_ms.min(WAIT_MAX_MS),
         };
         let change = Change {
             requester,
-            wish,
+            kind,
             deadline: cx.now.instant.plus_ms(wait_ms),
             written: None,
         };
@@ -326,21 +337,22 @@ impl Changes {
         self.try_change(cx, change);
     }
 
-    /// Has the core do it, unless it has. What has to wait is kept.
+    /// Submits a change to the Raft core unless it is already appended. Then responds, or keeps the
+    /// request for a retry.
     fn try_change(&mut self, cx: &mut Context, mut change: Change) {
         if change.written.is_none() {
-            // Another request may have made a setting that excludes this one.
-            if let Wish::Policy { changes, .. } = &change.wish
+            // Another request may have made a conflicting change in the meantime.
+            if let ChangeKind::Policy { changes, .. } = &change.kind
                 && let Err((error, message)) = with_changes(cx.replica, changes)
             {
                 return cx
                     .responses
                     .push(change.respond(Err(Refusal::new(error, message))));
             }
-            match carry_out(cx.now, cx.replica, &change.wish) {
+            match carry_out(cx.now, cx.replica, &change.kind) {
                 Ok(offset) => change.written = Some(offset),
                 Err(error) => {
-                    let (refusal, may_wait) = refusal(cx.now, cx.replica, &change.wish, error);
+                    let (refusal, may_wait) = refusal(cx.now, cx.replica, &change.kind, error);
                     if !may_wait || change.deadline <= cx.now.instant {
                         cx.responses.push(change.respond(Err(refusal)));
                     } else {
@@ -351,8 +363,14 @@ impl Changes {
             }
         }
         let committed = cx.replica.raft().high_watermark();
-        let is_hasty = matches!(change.wish, Wish::Change { is_hasty: true, .. });
-        if is_hasty || change.written < committed {
+        let acks_early = matches!(
+            change.kind,
+            ChangeKind::Change {
+                acks_early: true,
+                ..
+            }
+        );
+        if acks_early || change.written < committed {
             cx.responses.push(change.respond(Ok(())));
         } else if change.deadline <= cx.now.instant {
             let message = "the change is in the log, but a majority has not stored it yet. It \
@@ -374,7 +392,7 @@ impl Changes {
         );
     }
 
-    /// Tries the waiting requests again: something was committed, or it is time to.
+    /// Retries all pending requests, after a commit or when the retry timer fires.
     pub(super) fn retry(&mut self, cx: &mut Context) {
         if self.waiting.is_empty() {
             return;
@@ -386,19 +404,23 @@ impl Changes {
     }
 }
 
-fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, VoterChangeError> {
-    match wish {
-        Wish::Change { change, .. } => replica.change_voters(now, change),
-        Wish::Upgrade { .. } => match replica.upgrade_voters(now) {
-            // The core says so only after the commit.
+fn carry_out(
+    now: Now,
+    replica: &mut Replica,
+    kind: &ChangeKind,
+) -> Result<Offset, VoterChangeError> {
+    match kind {
+        ChangeKind::Change { change, .. } => replica.change_voters(now, change),
+        ChangeKind::Upgrade { .. } => match replica.upgrade_voters(now) {
+            // The core returns this error only once the upgrade is committed.
             Err(VoterChangeError::LoggedVoters) => Ok(Offset(0)),
             written => written,
         },
-        Wish::Cancel { .. } => replica.cancel_reassignment(now),
-        Wish::Policy { changes, .. } => store_changes(now, replica, changes),
-        Wish::Reassign { target, .. } => {
+        ChangeKind::Cancel { .. } => replica.cancel_reassignment(now),
+        ChangeKind::Policy { changes, .. } => store_changes(now, replica, changes),
+        ChangeKind::Reassign { target, .. } => {
             let raft = replica.raft();
-            // A mistyped target must cost no voter its vote.
+            // A mistyped target must not cause a voter to lose its vote.
             if (target.iter()).all(|id| raft.replica_with_id(now.instant, *id).is_some()) {
                 replica.upgrade_for_change(now, |id| target.contains(&id))?;
             }
@@ -406,7 +428,7 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
             if target
                 .iter()
                 .any(|id| raft.has_two_directories(now.instant, *id))
-                || !locked_nodes(now, replica, wish).is_empty()
+                || !locked_nodes(now, replica, kind).is_empty()
             {
                 return Err(VoterChangeError::NotCaughtUp);
             }
@@ -431,15 +453,16 @@ fn carry_out(now: Now, replica: &mut Replica, wish: &Wish) -> Result<Offset, Vot
     }
 }
 
-/// The locked nodes that a change would add, or leave as the only voters.
-fn locked_nodes(now: Now, replica: &Replica, wish: &Wish) -> Vec<NodeId> {
+/// Returns the locked nodes that a change would add or leave as the only voters. A locked node
+/// cannot lead, because it lacks users or ACL rules.
+fn locked_nodes(now: Now, replica: &Replica, kind: &ChangeKind) -> Vec<NodeId> {
     let raft = replica.raft();
-    let keys: Vec<ReplicaKey> = match wish {
-        Wish::Change {
+    let keys: Vec<ReplicaKey> = match kind {
+        ChangeKind::Change {
             change: VoterChange::Add(voter),
             ..
         } => vec![voter.key],
-        Wish::Reassign { target, .. } => (target.iter())
+        ChangeKind::Reassign { target, .. } => (target.iter())
             .filter_map(|id| raft.replica_with_id(now.instant, *id))
             .collect(),
         _ => Vec::new(),
@@ -456,9 +479,15 @@ fn configured_voters() -> Refusal {
     Refusal::new(ErrorCode::UNSUPPORTED_VERSION, message)
 }
 
-/// What the client is told, and whether it may help to wait.
-fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) -> (Refusal, bool) {
-    if let (VoterChangeError::NotCaughtUp, Wish::Change { change, .. }) = (&error, wish)
+/// Converts a Raft error into the error for the client, and a flag that says whether a retry may
+/// succeed.
+fn refusal(
+    now: Now,
+    replica: &Replica,
+    kind: &ChangeKind,
+    error: VoterChangeError,
+) -> (Refusal, bool) {
+    if let (VoterChangeError::NotCaughtUp, ChangeKind::Change { change, .. }) = (&error, kind)
         && let VoterChange::Add(Voter { key, endpoint }) = change
         && (replica.raft().unreached_addresses()).any(|one| one == (key.id, endpoint))
     {
@@ -469,7 +498,7 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
         );
         return (Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message), true);
     }
-    let locked = locked_nodes(now, replica, wish);
+    let locked = locked_nodes(now, replica, kind);
     let (code, may_wait, message) = match error {
         VoterChangeError::NotCaughtUp if !locked.is_empty() => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
@@ -487,7 +516,7 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
             false,
             "the log names the voters already".to_owned(),
         ),
-        VoterChangeError::Unsupported(ids) => return unsupported(replica, wish, &ids),
+        VoterChangeError::Unsupported(ids) => return unsupported(replica, kind, &ids),
         VoterChangeError::NotReady => (ErrorCode::REQUEST_TIMED_OUT, true, not_ready(now, replica)),
         VoterChangeError::Reassigning => (
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
@@ -511,10 +540,10 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
             "no voter has this node id and directory id. quorate quorum describe --json lists them"
                 .to_owned(),
         ),
-        VoterChangeError::NotCaughtUp if matches!(wish, Wish::Reassign { .. }) => (
+        VoterChangeError::NotCaughtUp if matches!(kind, ChangeKind::Reassign { .. }) => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             true,
-            unclear_target(now, replica, wish),
+            unclear_target(now, replica, kind),
         ),
         VoterChangeError::NotCaughtUp => (
             ErrorCode::REQUEST_TIMED_OUT,
@@ -530,7 +559,7 @@ fn refusal(now: Now, replica: &Replica, wish: &Wish, error: VoterChangeError) ->
              stop. Start them, or remove a voter that is down first"
                 .to_owned(),
         ),
-        VoterChangeError::InvalidVoters => return invalid_voters(now, replica, wish),
+        VoterChangeError::InvalidVoters => return invalid_voters(now, replica, kind),
         VoterChangeError::HandingOver => (
             ErrorCode::REQUEST_TIMED_OUT,
             true,
@@ -558,11 +587,12 @@ fn not_ready(now: Now, replica: &Replica) -> String {
     }
 }
 
-/// The leader cannot tell which data directory an id of the target stands for.
-fn unclear_target(now: Now, replica: &Replica, wish: &Wish) -> String {
+/// Returns the error message for a reassignment in which a target node's data directory is
+/// ambiguous.
+fn unclear_target(now: Now, replica: &Replica, kind: &ChangeKind) -> String {
     let has_two = |id: &NodeId| replica.raft().has_two_directories(now.instant, *id);
-    match wish {
-        Wish::Reassign { target, .. } if target.iter().any(has_two) => {
+    match kind {
+        ChangeKind::Reassign { target, .. } if target.iter().any(has_two) => {
             "two data directories use the id of one of these nodes. Stop the old node, and try \
              again"
         }
@@ -574,14 +604,14 @@ fn unclear_target(now: Now, replica: &Replica, wish: &Wish) -> String {
     .to_owned()
 }
 
-fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool) {
+fn unsupported(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal, bool) {
     let named = named(ids);
-    let is_upgrade = match wish {
-        Wish::Reassign { .. } => !replica.raft().has_voters_in_log(),
-        _ => matches!(wish, Wish::Upgrade { .. }),
+    let is_upgrade = match kind {
+        ChangeKind::Reassign { .. } => !replica.raft().has_voters_in_log(),
+        _ => matches!(kind, ChangeKind::Upgrade { .. }),
     };
-    let (code, message) = match wish {
-        // They may only have to introduce themselves to a new leader.
+    let (code, message) = match kind {
+        // The voters may just not have introduced themselves to a new leader yet.
         _ if is_upgrade => (
             ErrorCode::INVALID_UPDATE_VERSION,
             format!(
@@ -589,7 +619,7 @@ fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool
                  them with release 0.3.0 or later, and try again"
             ),
         ),
-        Wish::Reassign { .. } => (
+        ChangeKind::Reassign { .. } => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             format!(
                 "nodes {named} cannot be voters: their release does not support kraft.version 1, \
@@ -597,14 +627,14 @@ fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool
                  with kafka-metadata-quorum.sh add-controller"
             ),
         ),
-        Wish::Policy { changes, .. } if sets_conditions(replica, changes) => (
+        ChangeKind::Policy { changes, .. } if sets_conditions(replica, changes) => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
                 "these nodes have not confirmed that they support conditions: {named}. Start them \
                  with release 0.3.0 or later, and try again"
             ),
         ),
-        Wish::Policy { .. } => (
+        ChangeKind::Policy { .. } => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
                 "nodes {named} have not said that they can load a snapshot. Start them with this \
@@ -618,7 +648,7 @@ fn unsupported(replica: &Replica, wish: &Wish, ids: &[NodeId]) -> (Refusal, bool
     };
     let mut refusal = Refusal::new(code, message);
     refusal.targets = target_errors(ids, ErrorCode::UNSUPPORTED_VERSION);
-    let may_wait = is_upgrade || matches!(wish, Wish::Policy { .. });
+    let may_wait = is_upgrade || matches!(kind, ChangeKind::Policy { .. });
     (refusal, may_wait)
 }
 
@@ -630,8 +660,8 @@ fn target_errors(ids: &[NodeId], error_code: ErrorCode) -> Vec<TargetError> {
     ids.iter().map(error).collect()
 }
 
-fn invalid_voters(now: Now, replica: &Replica, wish: &Wish) -> (Refusal, bool) {
-    let Wish::Reassign { target, .. } = wish else {
+fn invalid_voters(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, bool) {
+    let ChangeKind::Reassign { target, .. } = kind else {
         let message = "the quorum needs this voter: it is the only one";
         return (Refusal::new(ErrorCode::INVALID_REQUEST, message), false);
     };
@@ -655,16 +685,16 @@ fn invalid_voters(now: Now, replica: &Replica, wish: &Wish) -> (Refusal, bool) {
 
 impl Change {
     fn respond(&self, outcome: Result<(), Refusal>) -> Answer {
-        let response = match &self.wish {
-            Wish::Change { change, .. } => match change {
+        let response = match &self.kind {
+            ChangeKind::Change { change, .. } => match change {
                 VoterChange::Remove(_) => remove_response(outcome),
                 VoterChange::Add(_) | VoterChange::Update(_) => add_response(outcome),
             },
-            Wish::Upgrade { feature, .. } => features_response(&[feature], outcome),
-            Wish::Reassign { topic, .. } | Wish::Cancel { topic } => {
+            ChangeKind::Upgrade { feature, .. } => features_response(&[feature], outcome),
+            ChangeKind::Reassign { topic, .. } | ChangeKind::Cancel { topic } => {
                 reassignment_response(topic, outcome)
             }
-            Wish::Policy { response, .. } => {
+            ChangeKind::Policy { response, .. } => {
                 let (error, message) = code_and_text(outcome);
                 response.with(error, message)
             }

@@ -1,48 +1,50 @@
-//! Checks the records inside compressed batches before anything of a request is appended. If the
-//! log is shared with Kafka's raft nodes, gives all batches the form that these can read.
+//! Validates the records inside compressed batches before any part of a request is appended. If the
+//! log is shared with Kafka's Raft nodes, it also converts batches to a form they can read.
 //!
-//! What takes less than about a millisecond is checked at once. The rest is handed out, to a thread
-//! of its own, so that no batch keeps the raft loop from votes and Fetches; until the result is
-//! back, the later Produce requests of the same connection wait in line, since their order counts.
-//! What waits is bounded by the limit on bytes of requests in flight.
+//! Requests that take about a millisecond or less are validated inline. Larger ones go to a worker
+//! thread, so that they cannot delay votes and fetches on the raft loop. To preserve ordering,
+//! later Produce requests from the same connection are queued until the result arrives. The limit
+//! on in-flight request bytes bounds these queues.
 
-use super::context::{LineId, Requester};
-use crate::work::batch_check::{BatchCheck, BatchRules, CheckId, CheckTask, KeyRules, Verdicts};
+use super::context::{ConnectionKey, Requester};
+use crate::work::batch_check::{
+    BatchCheck, BatchRules, CheckId, CheckTask, KeyRules, ValidationResults,
+};
 use quorate_format::{BatchError, Decompressor};
 use quorate_wire::produce::ProduceRequest;
 use std::collections::{HashMap, VecDeque};
 
-/// Decompressed bytes of one request that are looked at on the raft loop: at the slowest, gzip and
-/// records of seven bytes, some two milliseconds.
-const AT_ONCE_BYTES_MAX: u64 = 128 * 1024;
+/// Maximum decompressed bytes per request that are validated on the raft loop. The worst case (gzip
+/// with 7-byte records) takes about 2 ms.
+const INLINE_BYTES_MAX: u64 = 128 * 1024;
 
-/// Compressed bytes of which so much may come that it is not even tried.
-const AT_ONCE_COMPRESSED_MAX: usize = 64 * 1024;
+/// Compressed size above which a request goes straight to the worker thread.
+const INLINE_COMPRESSED_MAX: usize = 64 * 1024;
 
-/// Checks handed out at a time, enough to keep their thread at work; more wait here, where they are
-/// dropped with the connection that they came from.
+/// Maximum number of jobs at the worker thread, enough to keep it busy. Further jobs stay queued
+/// here, where they can be dropped if their connection closes.
 const HANDED_OUT_MAX: usize = 4;
 
-/// Turns after which it is forgotten who had how many.
-const TURNS_REMEMBERED: u32 = 256;
+/// Number of dispatched jobs after which the per-connection fairness counters are reset.
+const FAIRNESS_PERIOD: u32 = 256;
 
-/// Requests of one connection: the first is being checked, the others wait for it.
-pub(super) struct Line {
+/// The Produce requests of one connection: the first is being validated, and the rest wait for it.
+pub(super) struct ConnectionQueue {
     pub first: Requester,
     pub others: VecDeque<(Requester, ProduceRequest)>,
 }
 
-/// Checks under way.
+/// Tracks and schedules batch validation jobs.
 #[derive(Default)]
 pub(super) struct Checks {
     decompressor: Decompressor,
-    lines: HashMap<LineId, Line>,
+    queues: HashMap<ConnectionKey, ConnectionQueue>,
     ready: VecDeque<BatchCheck>,
-    /// How many each connection has had done since nobody last waited, or lately.
-    turns: HashMap<LineId, u32>,
-    /// How many all together have had.
-    all_turns: u32,
-    handed_out: HashMap<CheckId, LineId>,
+    /// Jobs dispatched per connection since the fairness counters were last reset.
+    served: HashMap<ConnectionKey, u32>,
+    /// Total jobs dispatched since the fairness counters were last reset.
+    total_served: u32,
+    handed_out: HashMap<CheckId, ConnectionKey>,
     next_id: u64,
 }
 
@@ -51,35 +53,35 @@ impl Checks {
         !self.ready.is_empty()
     }
 
-    /// Checks a request, unless that takes too long.
-    pub(super) fn at_once(
+    /// Validates a request inline, or returns `None` if it is too large for that.
+    pub(super) fn check_inline(
         &mut self,
         (rules, keys): (BatchRules, KeyRules),
         request: &mut ProduceRequest,
-    ) -> Option<Verdicts> {
+    ) -> Option<ValidationResults> {
         let compressed: usize = rules.batches(request).map(|(_, batch)| batch.len()).sum();
-        if compressed > AT_ONCE_COMPRESSED_MAX {
+        if compressed > INLINE_COMPRESSED_MAX {
             return None;
         }
-        let mut left = AT_ONCE_BYTES_MAX.min(rules.bytes_max);
-        let mut verdicts = Verdicts::begun();
+        let mut left = INLINE_BYTES_MAX.min(rules.bytes_max);
+        let mut validation = ValidationResults::begun();
         for batch in rules.batches(request) {
-            match verdicts.check((rules, keys), batch, left, &mut self.decompressor) {
+            match validation.check((rules, keys), batch, left, &mut self.decompressor) {
                 Err(BatchError::Decompressed(_)) => return None,
                 checked => left = left.saturating_sub(checked.unwrap_or(0)),
             }
         }
-        Some(verdicts)
+        Some(validation)
     }
 
-    /// Drops the requests of those that are gone. None of these was appended.
+    /// Drops the queued requests of closed connections. None of them has been appended.
     pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        let lines = &mut self.lines;
-        lines.retain(|_, line| !is_gone(line.first));
+        let queues = &mut self.queues;
+        queues.retain(|_, line| !is_gone(line.first));
         let handed_out = &mut self.handed_out;
         self.ready.retain(|check| {
             let is_wanted =
-                (handed_out.get(&check.id)).is_some_and(|line| lines.contains_key(line));
+                (handed_out.get(&check.id)).is_some_and(|line| queues.contains_key(line));
             if !is_wanted {
                 handed_out.remove(&check.id);
             }
@@ -87,18 +89,18 @@ impl Checks {
         });
     }
 
-    /// The requests behind the one of this connection that is being checked, if there is one.
-    pub(super) fn line_of(
+    /// Returns the connection's request queue, if one of its requests is being validated.
+    pub(super) fn queue_of(
         &mut self,
         requester: Requester,
     ) -> Option<&mut VecDeque<(Requester, ProduceRequest)>> {
-        Some(&mut self.lines.get_mut(&requester.line())?.others)
+        Some(&mut self.queues.get_mut(&requester.connection())?.others)
     }
 
-    /// Ends a check. `None` if its connection is gone.
-    pub(super) fn finish(&mut self, id: CheckId) -> Option<Line> {
+    /// Completes a job and returns its connection's queue, or `None` if the connection has closed.
+    pub(super) fn finish(&mut self, id: CheckId) -> Option<ConnectionQueue> {
         let line = self.handed_out.remove(&id)?;
-        self.lines.remove(&line)
+        self.queues.remove(&line)
     }
 
     pub(super) fn hand_out(
@@ -109,11 +111,11 @@ impl Checks {
     ) {
         let id = CheckId(self.next_id);
         self.next_id += 1;
-        let line = requester.line();
+        let line = requester.connection();
         let others = VecDeque::new();
-        let before = self.lines.insert(
+        let before = self.queues.insert(
             line,
-            Line {
+            ConnectionQueue {
                 first: requester,
                 others,
             },
@@ -126,33 +128,34 @@ impl Checks {
         });
     }
 
-    /// The next of those that wait. Every other one is of the connection that has had the fewest
-    /// turns, so that a few with much to decompress do not keep all others waiting; the rest are
-    /// those that have waited longest, so that nobody waits for ever.
+    /// Returns the next job for the worker thread.
+    ///
+    /// Alternates between the least-served connection, so that heavy producers cannot delay
+    /// everyone else, and the oldest job, so that none starves.
     #[inline]
     pub(super) fn next(&mut self) -> Option<BatchCheck> {
         if self.handed_out.len() - self.ready.len() >= HANDED_OUT_MAX {
             return None;
         }
-        if self.ready.is_empty() || self.all_turns >= TURNS_REMEMBERED {
-            self.turns.clear();
-            self.all_turns = 0;
+        if self.ready.is_empty() || self.total_served >= FAIRNESS_PERIOD {
+            self.served.clear();
+            self.total_served = 0;
         }
-        let turns = |check: &BatchCheck| {
+        let served = |check: &BatchCheck| {
             let line = self.handed_out.get(&check.id);
-            let turns = line.and_then(|line| self.turns.get(line));
-            turns.copied().unwrap_or(0)
+            let served = line.and_then(|line| self.served.get(line));
+            served.copied().unwrap_or(0)
         };
         let waiting = self.ready.iter().enumerate();
-        let place = match self.all_turns % 2 {
-            0 => waiting.min_by_key(|(_, check)| turns(check))?.0,
+        let place = match self.total_served % 2 {
+            0 => waiting.min_by_key(|(_, check)| served(check))?.0,
             _ => 0,
         };
         let check = self.ready.remove(place)?;
         if let Some(line) = self.handed_out.get(&check.id) {
-            *self.turns.entry(*line).or_default() += 1;
+            *self.served.entry(*line).or_default() += 1;
         }
-        self.all_turns += 1;
+        self.total_served += 1;
         Some(check)
     }
 }
@@ -166,7 +169,7 @@ mod tests {
     use quorate_raft::Instant;
     use quorate_wire::ListenerKind;
 
-    /// Somebody with a connection to client loop `number`.
+    /// Creates a requester that is connected to client loop `number`.
     fn requester(number: usize) -> Requester {
         let mut connection = Connection::new(ListenerKind::Client, Limits::default());
         // ApiVersions 0, correlation id 1, no client id.
@@ -195,7 +198,7 @@ mod tests {
         let next = |checks: &mut Checks| {
             let check = checks.next().expect("one waits");
             let line = checks.handed_out.remove(&check.id).expect("handed out");
-            checks.lines.remove(&line);
+            checks.queues.remove(&line);
             line.0
         };
         let mut order = Vec::new();
@@ -236,6 +239,6 @@ mod tests {
             [0, 3, 1, 4, 5].map(Lane::Loop),
             "nobody waits for ever"
         );
-        assert!(checks.next().is_none() && checks.turns.is_empty());
+        assert!(checks.next().is_none() && checks.served.is_empty());
     }
 }

@@ -1,21 +1,22 @@
-//! Holds requests until a majority has confirmed that this node still leads.
+//! Holds requests until a majority has confirmed that this node is still the leader.
 //!
-//! Another leader can be elected within the lease, for example when this node's port refuses
-//! connections. So a response that claims to be current waits for a round that began after its
-//! request arrived. Requests for the offsets of groups wait for their round in `groups`.
+//! A lease is not enough, because another leader can be elected before it expires, for example when
+//! this node's port refuses connections. So a response that must be up to date waits for a
+//! confirmation round that began after its request arrived, as in Raft's ReadIndex. Requests for
+//! group offsets do the same in `groups.rs`.
 
 use super::broker::Broker;
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use crate::replica::Replica;
 use crate::work::response::Answer;
 use quorate_raft::{ErrorCode, Instant, Role, Round};
 use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
 
-/// How long a request waits for a majority. Then the client looks for the leader again.
+/// Timeout for confirming leadership, after which the client is told to look for the leader.
 pub(super) const WAIT_MS: u64 = 2_000;
 
-/// Requests that may wait. Further clients retry.
+/// Maximum number of pending requests. Further requests get a retriable error.
 const WAITING_MAX: usize = 16_384;
 
 struct Waiting {
@@ -25,12 +26,12 @@ struct Waiting {
     deadline: Instant,
 }
 
-/// The requests in the order of their arrival, which is also the order of their rounds.
+/// Requests waiting for leadership confirmation, in arrival order and therefore in round order.
 #[derive(Default)]
 pub(super) struct Confirmations(VecDeque<Waiting>);
 
-impl Waits for Confirmations {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for Confirmations {
+    fn needs_polling(&self) -> bool {
         !self.0.is_empty()
     }
 
@@ -63,7 +64,8 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
     requester.answer(requester.refusal(request, error, text))
 }
 
-/// Whether this node would give a wrong response to `request` if it had been replaced.
+/// Returns whether `request` needs leadership confirmation, because a deposed leader would answer
+/// it incorrectly.
 pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
     let (broker, replica) = (cx.broker, &*cx.replica);
     let claims_to_be_current = match request {
@@ -72,7 +74,7 @@ pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
         }
         ApiRequest::OffsetForLeaderEpoch(_) => broker.serves_reads(replica),
         ApiRequest::GetKey(_) | ApiRequest::ListPartitionReassignments(_) => true,
-        // A setting that seems to be in force already gets no record.
+        // An unchanged setting appends no record, so no commit would confirm the leadership.
         ApiRequest::IncrementalAlterConfigs(request) => broker.repeats_policy(replica, request),
         ApiRequest::DescribeConfigs(request) => request
             .resources
@@ -95,7 +97,7 @@ pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
     claims_to_be_current && replica.raft().role() == Role::Leader
 }
 impl Confirmations {
-    /// Holds `request` for a round that begins now.
+    /// Starts a leadership confirmation round and holds `request` until it completes.
     pub(super) fn take(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
         let has_room = self.0.len() < WAITING_MAX;
         let Some(round) = cx.replica.begin_round(cx.now).filter(|_| has_room) else {
@@ -110,7 +112,8 @@ impl Confirmations {
         });
     }
 
-    /// The next request whose round is confirmed. Those that have timed out are refused.
+    /// Returns the next request for which leadership is confirmed, rejecting any that have timed
+    /// out.
     pub(super) fn next_confirmed(&mut self, cx: &mut Context) -> Option<(Requester, ApiRequest)> {
         loop {
             let is_confirmed = cx.replica.raft().is_confirmed(self.0.front()?.round);

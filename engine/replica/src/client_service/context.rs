@@ -1,4 +1,4 @@
-//! What each part of the client service works with in a turn.
+//! Types shared by all request handlers of the client service.
 
 use super::broker::Broker;
 use crate::now::Now;
@@ -9,7 +9,7 @@ use quorate_raft::{ErrorCode, Instant, Role};
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-/// The node, and the responses of this turn.
+/// The node state and response buffer that a request handler works with.
 pub(super) struct Context<'a> {
     pub now: Now,
     pub broker: &'a Broker,
@@ -22,32 +22,33 @@ impl Context<'_> {
         self.responses.push(requester.answer(response.into()));
     }
 
-    /// Whether this leader must not serve a request, because its rights were checked too long ago.
+    /// Returns whether this node is the leader and the request was authorized against outdated ACL
+    /// rules.
     #[inline]
     pub(super) fn is_outdated(&self, requester: Requester) -> bool {
         self.broker.access.is_outdated(requester.origin)
             && self.replica.raft().role() == Role::Leader
     }
 
-    /// The client connects again and repeats its request, which is then checked again.
+    /// Closes the connection, so that the client resends its request and it is authorized again.
     pub(super) fn hang_up(&mut self, requester: Requester) {
         let reply = Reply::HangUp(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.responses.push(requester.reply(reply));
     }
 }
 
-/// A part of the service in which requests wait. `waiting.rs` lists them all.
-pub(super) trait Waits {
+/// A component of the client service that holds pending requests. `waiting.rs` lists them all.
+pub(super) trait PendingRequests {
     /// Drops the requests of closed connections.
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool);
 
-    /// When the part has something to do without any input.
+    /// Returns the component's next timer deadline.
     fn deadline(&self) -> Option<Instant> {
         None
     }
 
-    /// Whether the part waits for something that any turn may bring.
-    fn needs_each_turn(&self) -> bool {
+    /// Returns whether the component must be polled in every loop iteration.
+    fn needs_polling(&self) -> bool {
         false
     }
 
@@ -62,11 +63,11 @@ pub(super) struct Requester {
     pub origin: Origin,
 }
 
-/// A connection in its lane.
-pub(super) type LineId = (Lane, ConnectionId);
+/// A node-wide connection identifier: the connection set, and the id within that set.
+pub(super) type ConnectionKey = (Lane, ConnectionId);
 
 impl Requester {
-    pub(super) fn line(self) -> LineId {
+    pub(super) fn connection(self) -> ConnectionKey {
         (self.lane, self.origin.connection)
     }
 
@@ -74,7 +75,7 @@ impl Requester {
         self.reply(Reply::Response(response))
     }
 
-    /// The response that refuses all of `request`, which is no Produce.
+    /// Builds a response that fails the whole request. `request` must not be a Produce request.
     pub(super) fn refusal(self, request: &ApiRequest, error: ErrorCode, text: &str) -> ApiResponse {
         with_error(request, self.origin.version, error, text)
             .expect("only a Produce can lack a response")

@@ -1,16 +1,18 @@
-//! Final errors for idempotent producers: no record is stored twice, and later appends work.
+//! Makes final (non-retriable) errors safe for idempotent producers, so that no record is stored
+//! twice and later appends still succeed.
 //!
-//! Clients differ after a final error. Some raise their epoch and send all unfinished batches again
-//! with new numbers. Others skip the refused sequence numbers, or use them for the next batch.
-//! Three rules serve all of them:
+//! Clients react differently to a final error. Some bump their epoch and resend all unfinished
+//! batches with new sequence numbers. Others skip the rejected sequence numbers, or reuse them for
+//! the next batch. Three rules cover all of them:
 //!
-//! 1. A retry of a refused batch gets the same refusal (`refused.rs`).
-//! 2. Later batches of that epoch get NOT_ENOUGH_REPLICAS. The next batch is accepted at its second
-//!    arrival on one connection: its producer has then skipped the refused numbers (`refused.rs`).
-//! 3. No final error overtakes an earlier batch that the producer must send again (`open.rs`).
+//! 1. A retry of a rejected batch gets the same error (`refused.rs`).
+//! 2. Later batches of that epoch get `NOT_ENOUGH_REPLICAS`. The next batch is accepted when it
+//!    arrives a second time on the same connection, which shows that the producer has skipped the
+//!    rejected sequence numbers (`refused.rs`).
+//! 3. A final error is withheld while an earlier batch still has to be retried (`open.rs`).
 //!
-//! `admission.rs` and `produce.rs` apply them. Their state is bounded (`recent.rs`). A log that
-//! serves conditions also stores the refusals, so rules 1 and 2 hold under the next leader.
+//! `admission.rs` and `produce.rs` apply the rules, using bounded memory (`recent.rs`). A log with
+//! conditions enabled also stores the rejections, so rules 1 and 2 survive a leader change.
 
 mod open;
 mod recent;
@@ -20,21 +22,21 @@ pub(super) use open::OpenBatches;
 use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
 use quorate_raft::ErrorCode;
 use quorate_storage::ProducerBatch;
-pub(super) use refused::{Judgement, RefusedBatches};
+pub(super) use refused::{RefusedBatches, SequenceDecision};
 
-/// Where the length of a batch stands in its header.
+/// The position of the length field in a batch header.
 const LENGTH_AT: std::ops::Range<usize> = 8..12;
 
-/// A batch of an idempotent producer, as its header names it.
+/// The identity of an idempotent producer's batch: producer, sequence numbers and checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Numbered {
+pub(super) struct BatchIdentity {
     pub(super) numbers: ProducerBatch,
     crc: u32,
 }
 
-impl Numbered {
-    /// Reads only the header, so the batch may be invalid or too large. `None` if its producer is
-    /// not idempotent.
+impl BatchIdentity {
+    /// Reads a batch's identity from its header, even if the batch is invalid or too large. Returns
+    /// `None` if the header is unreadable or the producer is not idempotent.
     pub(super) fn of(batch: &[u8]) -> Option<Self> {
         let mut header = *batch.first_chunk::<BATCH_HEADER_BYTES>()?;
         let length = (BATCH_HEADER_BYTES - LENGTH_AT.end) as u32;
@@ -46,18 +48,18 @@ impl Numbered {
         })
     }
 
-    /// Records in the batch.
+    /// Returns the number of records in the batch.
     pub(super) fn count(&self) -> i32 {
         steps(self.numbers.first_sequence, self.numbers.last_sequence).saturating_add(1)
     }
 }
 
-/// Whether a producer that gets this error believes its batch to be committed.
-pub(super) fn is_promise(error: ErrorCode) -> bool {
+/// Returns whether a producer treats this result code as a successful commit.
+pub(super) fn is_acknowledgement(error: ErrorCode) -> bool {
     error.is_none() || error == ErrorCode::DUPLICATE_SEQUENCE_NUMBER
 }
 
-/// Whether all producers send the same batch again after this error.
+/// Returns whether every producer implementation resends the same batch after this error.
 pub(super) fn is_retriable(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -68,7 +70,7 @@ pub(super) fn is_retriable(error: ErrorCode) -> bool {
     )
 }
 
-/// The distance between two sequence numbers. They wrap after 2^31 - 1.
+/// Returns the distance between two sequence numbers, which wrap after 2^31 - 1.
 fn steps(from: i32, to: i32) -> i32 {
     to.wrapping_sub(from) & i32::MAX
 }

@@ -1,8 +1,8 @@
-//! Passes requests on to the leader, as Kafka's brokers do: DescribeQuorum, and changes of the
-//! voters, the log's policy, users and rules. Kafka's tools ask one node and no other.
+//! Forwards DescribeQuorum and changes to voters, log settings, users and ACL rules to the leader.
+//! Kafka's brokers do the same, so Kafka's tools ask only one node.
 
 use super::access_changes::is_for_log;
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{Refusal, not_leader};
 use crate::work::forward::Forward;
 use crate::work::response::{Answer, Lane};
@@ -10,17 +10,17 @@ use quorate_raft::{Instant, NodeId, Role};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::VecDeque;
 
-/// Requests under way at a time. Further clients are told that this node does not lead.
+/// Maximum number of forwarded changes in flight. Further requests get a not-leader error.
 const CHANGES_MAX: usize = 16;
 const DESCRIBES_MAX: usize = 64;
 
-/// A request that waits for the leader.
+/// A forwarded request that is waiting for the leader's response.
 struct Forwarded {
     id: u64,
     requester: Requester,
-    /// The leader that was asked.
+    /// The leader to which the request was forwarded.
     leader: Option<NodeId>,
-    /// The response if the leader gives none.
+    /// The fallback response, used if the leader gives no usable one.
     own: ApiResponse,
     deadline: Instant,
 }
@@ -38,7 +38,7 @@ pub(super) struct Forwards {
     waiting: Vec<Forwarded>,
 }
 
-impl Waits for Forwards {
+impl PendingRequests for Forwards {
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|one| !is_gone(one.requester));
     }
@@ -49,7 +49,8 @@ impl Waits for Forwards {
 }
 
 impl Forwards {
-    /// Whether `request` is for the leader, and another node leads that can be asked.
+    /// Returns whether `request` should be forwarded: it needs the leader, another node is known to
+    /// lead, and the in-flight limit allows it.
     pub(super) fn wants(&self, cx: &Context, requester: Requester, request: &ApiRequest) -> bool {
         let (is_describe, max) = match request {
             // Clients of a controller listener look for the leader themselves.
@@ -114,7 +115,8 @@ impl Forwards {
         Some(requester.answer(response.filter(is_of_use).unwrap_or(own)))
     }
 
-    /// A leader that was replaced may hang, so its response is not waited for.
+    /// Sends the fallback response for requests that timed out, or whose leader was replaced and
+    /// may never respond.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         if self.waiting.is_empty() {
             return;

@@ -1,12 +1,14 @@
-//! Connects the coordinator of consumer groups to the replica. The leader coordinates all groups.
+//! Connects the consumer group coordinator to the replica. The leader coordinates all groups, and
+//! holds responses back until the records they depend on are committed.
 //!
-//! A log that Kafka's nodes read cannot hold offsets. But a client with a `group.id` waits for a
-//! coordinator even if it assigns the partition itself. So each node then claims to be one, reports
-//! no offsets, and refuses the rest with an error that clients do not retry.
+//! A log that Kafka nodes read cannot store group offsets. However, a client with a `group.id`
+//! waits for a coordinator even if it assigns the partition itself. So in that mode every node
+//! claims to be the coordinator, reports no offsets, and rejects other group requests with a
+//! non-retriable error.
 
 use super::broker::Broker;
 use super::confirmations::WAIT_MS;
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
 use crate::work::response::Answer;
@@ -22,27 +24,27 @@ use quorate_wire::sync_group::SyncGroupResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Offsets in all responses that wait for a commit. Each can have 4 KiB of text.
+/// Maximum number of offsets across all pending responses. Each can carry 4 KiB of metadata.
 const WAITING_OFFSETS_MAX: usize = 8192;
 
-/// The shortest time between two warnings.
+/// Minimum interval between logged warnings.
 const WARNING_MS: u64 = 60_000;
 
 const NOT_NOW: &str = "this node does not coordinate consumer groups now";
 const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft) has no consumer \
                          groups. Assign the partition in the client instead of subscribing";
 
-/// A response that is true once the high watermark has reached `end`, and `round` is confirmed.
+/// A response that is held until the high watermark reaches `end` and leadership is confirmed.
 struct Waiting {
     requester: Requester,
-    /// The response if this node stops leading first.
+    /// The error response to send instead if leadership is lost or cannot be confirmed.
     refusal: ApiResponse,
     response: ApiResponse,
-    /// The offsets in the response.
+    /// The number of offsets that this response counts against `WAITING_OFFSETS_MAX`.
     offsets: usize,
     end: Offset,
-    /// The round, and when it times out. `None` if the request appended a record: its commit
-    /// confirms the leader.
+    /// The leadership confirmation round and its deadline. `None` if no round is needed, for
+    /// example because the commit of the request's own record confirms leadership.
     round: Option<(Round, Instant)>,
 }
 
@@ -57,13 +59,14 @@ impl Waiting {
 }
 
 pub(super) struct Groups {
-    /// It ends with the leadership.
+    /// The group coordinator, which exists only while this node is the leader.
     coordinator: Option<Coordinator<Requester>>,
-    /// Changed members that the log has not taken yet. Meanwhile no member learns its place.
+    /// Membership changes that could not be appended yet. Until they are, join, sync and leave
+    /// requests get an error.
     unstored: BTreeMap<String, Vec<u8>>,
     waiting: VecDeque<Waiting>,
     warnings: Throttle,
-    /// For clients that want a group where there are none.
+    /// Rate limit for logging the group requests that are rejected because groups are disabled.
     refused_members: Throttle,
 }
 
@@ -79,7 +82,8 @@ impl Default for Groups {
     }
 }
 
-/// The refusal in the place of a response that tells a member its place in the group.
+/// Returns the `NOT_COORDINATOR` fallback for a response that depends on stored membership, or
+/// `None` for any other response.
 fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
     let error_code = ErrorCode::NOT_COORDINATOR;
     Some(match response {
@@ -103,8 +107,8 @@ fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
     })
 }
 
-impl Waits for Groups {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for Groups {
+    fn needs_polling(&self) -> bool {
         !self.waiting.is_empty() || !self.unstored.is_empty()
     }
 
@@ -130,7 +134,7 @@ impl Waits for Groups {
 }
 
 impl Groups {
-    /// Makes the coordinator of a leader, as soon as the log's members are known.
+    /// Creates the coordinator once this node is the leader and the stored groups are available.
     fn load(&mut self, cx: &Context) {
         let (replica, topic) = (&*cx.replica, &cx.broker.identity.topic_name);
         if self.coordinator.is_none()
@@ -143,7 +147,8 @@ impl Groups {
         }
     }
 
-    /// Appends the members that have changed. Responses that rely on them wait for the commit.
+    /// Appends membership changes and sends `out`, holding responses that depend on them until the
+    /// commit.
     fn store_and_send(&mut self, cx: &mut Context, out: Vec<(Requester, ApiResponse)>) {
         let changes = self.coordinator.as_mut().map(Coordinator::take_changes);
         self.unstored.extend(changes.unwrap_or_default());
@@ -201,7 +206,8 @@ impl Groups {
         }
     }
 
-    /// Sends the responses that have become true.
+    /// Sends the pending responses whose records are committed and whose leadership check has
+    /// passed.
     pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
         let is_confirmed = |(round, _)| cx.replica.raft().is_confirmed(round);
         let is_true =
@@ -282,7 +288,7 @@ impl Groups {
         self.store_and_send(cx, out);
     }
 
-    /// The response if this node cannot coordinate now.
+    /// Returns an immediate response if this node cannot act as the coordinator for `request`.
     fn refuse_group(
         &mut self,
         cx: &mut Context,
@@ -318,7 +324,8 @@ impl Groups {
             _ if raft.role() != Role::Leader || cx.broker.refuses_appends => {
                 (ErrorCode::NOT_COORDINATOR, NOT_NOW)
             }
-            // Clients do not expect the next error from these requests. They need only members.
+            // Clients do not expect COORDINATOR_LOAD_IN_PROGRESS for these requests, which need
+            // only the membership.
             ApiRequest::Heartbeat(_) | ApiRequest::SyncGroup(_) | ApiRequest::LeaveGroup(_) => {
                 if cx.replica.derived_state().is_some() {
                     return None;
@@ -332,7 +339,7 @@ impl Groups {
     }
 }
 
-/// A leader that knows the offsets at the end of its log.
+/// Adapts a leader's replica to [`OffsetLog`]. Its derived state must be up to date.
 struct Log<'a>(&'a mut Replica, Now);
 
 impl OffsetLog for Log<'_> {

@@ -4,20 +4,21 @@
 //! If that node dies, it asks again only after minutes, or when it opens another connection. So
 //! the other nodes close its idle connections. Producers and consumers ask again by themselves.
 
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use crate::work::response::Lane;
 use quorate_raft::{Instant, NodeId};
 use std::collections::VecDeque;
 
-/// Connections that are remembered. The oldest is forgotten first.
+/// Maximum number of tracked connections. The oldest is evicted first.
 const SEEN_MAX: usize = 1024;
 
-/// A client that is still there asks again within five minutes, by default.
+/// How long a connection is tracked. By default, a live client refreshes its metadata every five
+/// minutes.
 const KEEP_MS: u64 = 600_000;
 
 const CHECK_MS: u64 = 1_000;
 
-/// A connection, and the leader that its client has probably heard of last.
+/// An admin client's connection, and the controller that the client probably knows.
 struct Seen {
     requester: Requester,
     controller: Option<NodeId>,
@@ -30,7 +31,7 @@ pub(super) struct IdleAdmins {
     next_check: Instant,
 }
 
-impl Waits for IdleAdmins {
+impl PendingRequests for IdleAdmins {
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.seen.retain(|one| !is_gone(one.requester));
     }
@@ -41,12 +42,13 @@ impl Waits for IdleAdmins {
 }
 
 impl IdleAdmins {
-    /// Notes a response to ApiVersions or Metadata. Some connections never ask for the second.
+    /// Tracks a librdkafka admin connection on ApiVersions or Metadata. Both count, because some
+    /// connections never send Metadata.
     pub(super) fn note(&mut self, cx: &Context, requester: Requester) {
         if !requester.origin.slot.is_librdkafka_admin() || requester.lane == Lane::Controllers {
             return;
         }
-        (self.seen).retain(|one| one.requester.line() != requester.line());
+        (self.seen).retain(|one| one.requester.connection() != requester.connection());
         if self.seen.len() == SEEN_MAX {
             self.seen.pop_front();
         }

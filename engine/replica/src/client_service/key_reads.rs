@@ -1,10 +1,12 @@
-//! Reads by key, after a majority has confirmed this leader (`confirmations.rs`).
+//! Serves GetKey, a linearizable read of one key.
 //!
-//! The index has the state at the end of the log. A read takes the key's state from there, and
-//! waits until that is committed. So it was the committed state at some moment of the request.
+//! Requests arrive here after a majority has confirmed the leader (`confirmations.rs`). The key
+//! index reflects the end of the log, including uncommitted records. A read looks the key up there
+//! and waits until that state is committed. The result was therefore the committed state at some
+//! point during the request.
 
 use super::broker::Broker;
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use crate::replica::{CommittedRead, KeyState, ReadId, Replica};
 use crate::work::batch_keys::KeyHash;
 use crate::work::response::Answer;
@@ -15,23 +17,23 @@ use quorate_raft::{Epoch, ErrorCode, Instant, Offset, Role};
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
 use std::collections::{HashMap, VecDeque};
 
-/// How long a read waits. Then its client asks again.
+/// Timeout for a key read, after which the client gets a retriable error.
 const WAIT_MS: u64 = 2_000;
 
-/// How soon a read tries again if nothing else happens.
+/// Interval at which blocked reads are retried.
 const RETRY_MS: u64 = 5;
 
-/// Reads that may wait. Further clients ask again.
+/// Maximum number of queued reads. Further reads that would block get a retriable error.
 const WAITING_MAX: usize = 16_384;
 
-/// A larger value is not sent while the memory for responses is tight.
+/// The largest value that is still sent while response memory is low.
 const SMALL_BYTES: usize = 4 << 10;
 
 #[derive(Clone, Copy)]
 struct KeyRead {
     requester: Requester,
     key: Option<KeyHash>,
-    /// The epoch in which this leader was confirmed.
+    /// The epoch in which leadership was confirmed for this read.
     epoch: Epoch,
     state: Option<KeyState>,
     deadline: Instant,
@@ -39,14 +41,14 @@ struct KeyRead {
 
 #[derive(Default)]
 pub(super) struct KeyReads {
-    /// They wait for the index, for a commit, or for their turn at the disk.
+    /// Reads that are waiting for the key index, a commit or a free disk read slot.
     waiting: VecDeque<KeyRead>,
     reading: HashMap<ReadId, KeyRead>,
     retry_at: Instant,
 }
 
-impl Waits for KeyReads {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for KeyReads {
+    fn needs_polling(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -94,7 +96,7 @@ impl KeyReads {
         self.waiting.extend(waiting);
     }
 
-    /// Serves the reads in their order, until one has to wait.
+    /// Serves queued reads in order, stopping at the first one that is still blocked.
     pub(super) fn on_tick(&mut self, cx: &mut Context, room: &mut AnswerRoom) {
         while let Some(read) = self.waiting.pop_front() {
             if let Some(read) = self.advance(cx, room, read) {
@@ -137,7 +139,7 @@ impl KeyReads {
         self.on_tick(cx, room);
     }
 
-    /// Takes the next steps of a read. Returns it if it has to wait.
+    /// Advances a read as far as possible. Returns the read if it must be queued.
     fn advance(
         &mut self,
         cx: &mut Context,
@@ -201,7 +203,7 @@ fn not_leader() -> GetKeyResponse {
     )
 }
 
-/// The response without a value.
+/// Builds a GetKey response that has the offsets filled in but no value.
 fn offsets(replica: &Replica, state: KeyState) -> GetKeyResponse {
     GetKeyResponse {
         offset: state.offset.unwrap_or(Offset(-1)),
@@ -215,7 +217,8 @@ fn offsets(replica: &Replica, state: KeyState) -> GetKeyResponse {
     }
 }
 
-/// The response with the value out of `batch`. The client decompresses, so that no loop has to.
+/// Builds a GetKey response with the value from `batch`. A compressed batch is sent whole, so that
+/// the client decompresses it instead of the event loop.
 fn found(
     replica: &Replica,
     room: &mut AnswerRoom,
@@ -240,7 +243,7 @@ fn found(
         return refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text);
     }
     room.take(value.len());
-    // A copy, so that a small value keeps no large batch in memory.
+    // Copy the value, so that it does not keep a large batch in memory.
     let value = Some(Bytes::copy_from_slice(value));
     GetKeyResponse {
         value,

@@ -1,14 +1,14 @@
-//! Errors as clients of older versions know them. What a client does not know it takes for a fault
-//! of its own; Kafka tells such clients to look for the leader as well.
+//! Maps error codes to ones that older clients understand.
 //!
-//! One client needs other errors than the rest, see [`tell_kafka_python`].
+//! Clients treat an unknown code as an internal error. Like Kafka, we tell them to look for the
+//! leader instead. kafka-python needs a mapping of its own, see [`adapt_for_kafka_python`].
 
-use super::final_errors::{is_promise, is_retriable};
+use super::final_errors::{is_acknowledgement, is_retriable};
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
 use quorate_wire::produce::ProducePartitionResponse;
 
-/// What a client that speaks `version` of `api` is told for `error`.
+/// Returns `error`, or a substitute if `version` of `api` predates that error code.
 pub(super) fn known_error(api: ApiKey, version: i16, error: ErrorCode) -> ErrorCode {
     let (since, before) = match (api, error) {
         // KIP-112
@@ -27,16 +27,17 @@ pub(super) fn known_error(api: ApiKey, version: i16, error: ErrorCode) -> ErrorC
 /// Kafka's UNKNOWN_PRODUCER_ID.
 const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
 
-/// Changes the refusal of a batch of `count` records for an idempotent producer of kafka-python.
-/// That producer ends for good after most final errors. After UNKNOWN_PRODUCER_ID it fails the
-/// batch and continues. The message names the real error.
-pub(super) fn tell_kafka_python(partition: &mut ProducePartitionResponse, count: i32) {
+/// Rewrites the error for a batch of `count` records from an idempotent kafka-python producer.
+///
+/// Most non-retriable errors stop that producer permanently, but after `UNKNOWN_PRODUCER_ID` it
+/// fails the batch and continues. The message still names the real error.
+pub(super) fn adapt_for_kafka_python(partition: &mut ProducePartitionResponse, count: i32) {
     let error = partition.error_code;
     let continues = match error {
         ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::INVALID_PRODUCER_EPOCH => true,
-        // It splits the batch.
+        // The producer splits the batch and retries.
         ErrorCode::MESSAGE_TOO_LARGE => count > 1,
-        _ => is_promise(error) || is_retriable(error),
+        _ => is_acknowledgement(error) || is_retriable(error),
     };
     if !continues {
         let message = partition.error_message.take().unwrap_or_default();

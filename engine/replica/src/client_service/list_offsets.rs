@@ -1,7 +1,7 @@
-//! Responds to ListOffsets: both ends of the log at once, and a timestamp after a search on the
-//! disk.
+//! Serves ListOffsets. The earliest and latest offsets are answered immediately, while timestamp
+//! lookups are queued for a search on disk.
 
-use super::context::{Context, Requester, Waits};
+use super::context::{Context, PendingRequests, Requester};
 use super::known_errors::known_error;
 use super::reads::epoch_fault;
 use quorate_raft::{ErrorCode, Offset};
@@ -15,14 +15,14 @@ use quorate_wire::list_offsets::{
 };
 use std::collections::VecDeque;
 
-/// Searches that may wait. Further clients retry.
+/// Maximum number of queued timestamp searches. Further requests get a retriable error.
 const SEARCHES_MAX: usize = 1024;
 
 struct Search {
     requester: Requester,
     query: TimeQuery,
     response: ListOffsetsResponse,
-    /// The positions of the topic and the partition in the response.
+    /// The topic and partition indexes at which the result goes into the response.
     at: (usize, usize),
 }
 
@@ -30,11 +30,11 @@ struct Search {
 pub(super) struct Searches {
     waiting: VecDeque<Search>,
     is_running: bool,
-    /// The one that runs, unless its client has disconnected.
+    /// The search in progress, unless its client has disconnected.
     running: Option<Search>,
 }
 
-impl Waits for Searches {
+impl PendingRequests for Searches {
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.waiting.retain(|search| !is_gone(search.requester));
         self.running.take_if(|search| is_gone(search.requester));
@@ -78,7 +78,7 @@ fn for_client(requester: Requester, error: ErrorCode) -> ErrorCode {
     known_error(ApiKey::ListOffsets, requester.origin.version, error)
 }
 
-/// Whether a record that is committed later can change the response.
+/// Returns whether the response could be changed by records that are committed later.
 pub(super) fn depends_on_end(request: &ListOffsetsRequest) -> bool {
     let mut asked = request.topics.iter().flat_map(|topic| &topic.partitions);
     asked.any(|one| matches!(one.timestamp, LATEST_TIMESTAMP | MAX_TIMESTAMP | 0..))

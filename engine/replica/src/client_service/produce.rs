@@ -1,13 +1,13 @@
-//! Appends of clients: `admission.rs` takes their batches, and they get their responses after the
-//! commit.
+//! Appends the batches of Produce requests (see `admission.rs`), and holds each response until its
+//! records are committed.
 
 use super::admission::{Admission, Refusal};
 use super::broker::Broker;
-use super::context::{Context, Requester, Waits, positive_ms};
-use super::final_errors::{Numbered, is_promise, is_retriable};
-use super::known_errors::tell_kafka_python;
+use super::context::{Context, PendingRequests, Requester, positive_ms};
+use super::final_errors::{BatchIdentity, is_acknowledgement, is_retriable};
+use super::known_errors::adapt_for_kafka_python;
 use crate::replica::{Produced, Replica};
-use crate::work::batch_check::Verdicts;
+use crate::work::batch_check::ValidationResults;
 use crate::work::response::{Answer, Reply};
 use quorate_raft::{ErrorCode, Instant, Offset, Raft, Round};
 use quorate_wire::produce::{
@@ -16,7 +16,7 @@ use quorate_wire::produce::{
 use quorate_wire::{ApiResponse, Few};
 use std::collections::VecDeque;
 
-/// How often appends that wait are looked at for their time-out.
+/// Interval between scans for appends that have timed out.
 const TIMEOUT_SWEEP_MS: u64 = 100;
 
 /// An append that is not committed yet.
@@ -24,37 +24,38 @@ struct Append {
     requester: Requester,
     response: ProduceResponse,
     /// The batch of each partition in the response, if its producer is idempotent.
-    batches: Few<Option<Numbered>>,
-    /// Committed once the high watermark is here.
+    batches: Few<Option<BatchIdentity>>,
+    /// The offset that the high watermark must reach before the response is sent.
     end: Offset,
-    /// A condition has failed, and no record proves that this node led then.
+    /// A leadership confirmation round, needed if a condition failed and the failure was not
+    /// logged.
     round: Option<Round>,
     arrived: Instant,
     deadline: Instant,
 }
 
 impl Append {
-    /// The response for each batch, and its numbers.
+    /// Iterates over the per-partition responses, each paired with its batch's identity.
     fn results(
         &mut self,
-    ) -> impl Iterator<Item = (&mut ProducePartitionResponse, Option<Numbered>)> {
+    ) -> impl Iterator<Item = (&mut ProducePartitionResponse, Option<BatchIdentity>)> {
         let topics = self.response.responses.iter_mut();
         let partitions = topics.flat_map(|topic| &mut topic.partition_responses);
         partitions.zip(self.batches.iter().copied())
     }
 }
 
-/// The appends that wait for their commit.
+/// The Produce requests that are waiting for their records to be committed.
 #[derive(Default)]
 pub(super) struct Commits {
-    /// In the order of their ends.
+    /// The pending appends, sorted by the offset they wait for.
     appends: VecDeque<Append>,
     admission: Admission,
     next_sweep: Instant,
 }
 
-impl Waits for Commits {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for Commits {
+    fn needs_polling(&self) -> bool {
         (self.appends.front()).is_some_and(|first| first.round.is_some())
     }
 
@@ -84,13 +85,13 @@ impl Commits {
         self.appends.len()
     }
 
-    /// Appends the batches of a request, which have been checked.
+    /// Appends the batches of a validated Produce request, and sends or queues its response.
     pub(super) fn produce(
         &mut self,
         cx: &mut Context,
         requester: Requester,
         request: &mut ProduceRequest,
-        verdicts: &Verdicts,
+        validation: &ValidationResults,
     ) {
         if cx.is_outdated(requester) {
             return cx.hang_up(requester);
@@ -103,7 +104,7 @@ impl Commits {
         for topic in &mut request.topic_data {
             let mut partitions = Few::with_capacity(topic.partition_data.len());
             for partition in &mut topic.partition_data {
-                let checked = (verdicts, batches.len());
+                let checked = (validation, batches.len());
                 let fault = cx.broker.topic_fault(
                     requester.origin,
                     &topic.name,
@@ -114,7 +115,7 @@ impl Commits {
                 let numbered = records
                     .as_deref()
                     .filter(|_| fault.is_none())
-                    .and_then(Numbered::of);
+                    .and_then(BatchIdentity::of);
                 let taken = match fault.or_else(|| node_fault(cx.broker, cx.replica, request.acks))
                 {
                     Some(error) => Err(Refusal::bare(error)),
@@ -164,7 +165,7 @@ impl Commits {
             arrived: cx.now.instant,
             deadline: cx.now.instant.plus_ms(positive_ms(request.timeout_ms)),
         };
-        // A commit in this turn may not have reached the earlier appends yet.
+        // A commit in this iteration may not have been reported to the earlier appends yet.
         if cx.replica.raft().high_watermark() < end || is_behind_append || round.is_some() {
             return self.park(append);
         }
@@ -172,15 +173,15 @@ impl Commits {
         cx.responses.push(self.finish_append(append));
     }
 
-    /// The end of the last append that waits on the connection of `requester`.
+    /// Returns the highest offset that a pending append on the requester's connection waits for.
     fn end_awaited_by(&self, requester: Requester) -> Option<Offset> {
         let mut waiting = self.appends.iter();
-        let last = waiting.rfind(|append| append.requester.line() == requester.line());
+        let last = waiting.rfind(|append| append.requester.connection() == requester.connection());
         last.map(|append| append.end)
     }
 
-    /// Lets an append wait, in the order of what they wait for. A duplicate waits for less than
-    /// those that came before it.
+    /// Inserts an append into the queue, sorted by end offset. A duplicate batch can have a lower
+    /// end than earlier requests.
     #[inline(always)]
     fn park(&mut self, append: Append) {
         if self
@@ -196,7 +197,8 @@ impl Commits {
         self.appends.insert(place, append);
     }
 
-    /// Makes the response. Every response to a Produce leaves through here.
+    /// Builds the response, applying the error rules for idempotent producers. Every Produce
+    /// response passes through here.
     #[inline(always)]
     fn finish_append(&mut self, mut append: Append) -> Answer {
         let (requester, arrived) = (append.requester, append.arrived);
@@ -206,18 +208,20 @@ impl Commits {
             if self
                 .admission
                 .open
-                .holds_back(arrived, requester.line(), &batch, error)
+                .holds_back(arrived, requester.connection(), &batch, error)
             {
                 hold_back(partition);
             } else if requester.origin.slot.is_kafka_python() {
-                tell_kafka_python(partition, batch.count());
+                adapt_for_kafka_python(partition, batch.count());
             }
         }
         requester.answer(ApiResponse::Produce(append.response))
     }
 
-    /// Responds to the appends below `high_watermark`. The commit of a later one confirms a round
-    /// too, so no round delays it.
+    /// Responds to the appends up to `high_watermark`.
+    ///
+    /// An entry that waits for leadership confirmation does not delay later appends, because their
+    /// commit also confirms its round.
     pub(super) fn on_commit(
         &mut self,
         raft: &Raft,
@@ -233,7 +237,7 @@ impl Commits {
         }
     }
 
-    /// Responds to the appends that have waited long enough.
+    /// Fails the appends that have timed out.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         if cx.now.instant < self.next_sweep || self.appends.is_empty() {
             return;
@@ -269,15 +273,16 @@ impl Commits {
         error: ErrorCode,
     ) -> Answer {
         for (partition, batch) in append.results() {
-            // The refusal of a condition counts only once it is committed.
-            if is_promise(partition.error_code)
+            // A failed condition may be reported only once it is committed.
+            if is_acknowledgement(partition.error_code)
                 || partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE
             {
                 partition.error_message = None;
                 partition.error_code = error;
                 partition.base_offset = Offset(-1);
             } else if batch.is_some() && !is_retriable(partition.error_code) {
-                // It waited for its record or an earlier append, whose result is not known.
+                // This error was waiting for its own record or an earlier append, whose outcome is
+                // unknown.
                 hold_back(partition);
             }
         }
@@ -286,7 +291,8 @@ impl Commits {
     }
 }
 
-/// Why this node takes no batch of a request.
+/// Returns the error that rejects the whole request if `acks` is invalid or this node does not
+/// accept appends.
 fn node_fault(broker: &Broker, replica: &Replica, acks: i16) -> Option<ErrorCode> {
     if !(-1..=1).contains(&acks) {
         return Some(ErrorCode::INVALID_REQUIRED_ACKS);
@@ -311,7 +317,7 @@ fn name_leader(broker: &Broker, replica: &Replica, append: &mut Append) {
         response.node_endpoints = broker.broker_endpoint(append.requester.origin, leader);
     }
 }
-/// Replaces a final error by one that makes the producer send the batch again.
+/// Replaces a non-retriable error with one that makes the producer resend the batch.
 fn hold_back(partition: &mut ProducePartitionResponse) {
     let message = "an earlier batch of this producer has no result yet. Send both again";
     partition.error_code = ErrorCode::NOT_ENOUGH_REPLICAS;

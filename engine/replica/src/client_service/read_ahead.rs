@@ -1,7 +1,7 @@
-//! Reads the next records for a consumer with large Fetches while its response travels.
+//! Prefetches the next records for a consumer with large fetches while its response is in flight.
 //!
-//! A node does this for one consumer at a time. Committed records never change, so the result
-//! stays valid.
+//! A node does this for one consumer at a time. Committed records never change, so the prefetched
+//! data stays valid.
 
 use super::reader::Reader;
 use crate::replica::{CommittedRead, ReadId, Replica};
@@ -10,9 +10,9 @@ use quorate_format::BatchHeader;
 use quorate_raft::{Instant, Offset};
 use quorate_storage::LARGE_READ_BYTES;
 
-/// Records that no Fetch takes are dropped after this time.
+/// How long prefetched records are kept if no Fetch asks for them.
 const KEEP_MS: u64 = 2_000;
-const BATCHES_PER_TURN: usize = 1_000;
+const BATCHES_PER_ITERATION: usize = 1_000;
 
 #[derive(Default)]
 pub(super) struct ReadAhead {
@@ -26,14 +26,14 @@ pub(super) struct ReadAhead {
 enum Step {
     #[default]
     Idle,
-    /// Looks for the end of the last response, of which these batches are left.
+    /// Scanning the previous response for its end offset. Holds the batches not yet scanned.
     Searching(Bytes),
     Reading(ReadId),
     Done(Bytes),
 }
 
 impl ReadAhead {
-    /// A reader gets these records from the disk.
+    /// Starts prefetching what follows `records`, if the fetch is large and no prefetch is active.
     pub(super) fn follow(&mut self, now: Instant, reader: &Reader, records: &Bytes) {
         let is_wanted = reader.bytes_max >= LARGE_READ_BYTES && !records.is_empty();
         if is_wanted && matches!(self.step, Step::Idle) {
@@ -57,7 +57,7 @@ impl ReadAhead {
             }
             return;
         };
-        for _ in 0..BATCHES_PER_TURN {
+        for _ in 0..BATCHES_PER_ITERATION {
             let Ok(header) = BatchHeader::parse(rest) else {
                 self.step =
                     match replica.read_below(self.from, self.bytes_max, replica.visible_end()) {
@@ -71,7 +71,8 @@ impl ReadAhead {
         }
     }
 
-    /// After a failed read, the Fetch reads for itself and gets the error.
+    /// Stores the result of the prefetch. A failure is dropped, so the next Fetch does its own read
+    /// and sees the error.
     pub(super) fn on_read(&mut self, id: ReadId, records: Option<Bytes>) {
         if matches!(self.step, Step::Reading(own) if own == id) {
             self.step = records
@@ -80,7 +81,7 @@ impl ReadAhead {
         }
     }
 
-    /// Hands the read over, if it is the one that the reader needs.
+    /// Takes the prefetched or in-progress read if it matches the reader's offset and size limit.
     pub(super) fn take(&mut self, now: Instant, reader: &Reader) -> Option<CommittedRead> {
         if reader.next != self.from || reader.bytes_max < self.bytes_max {
             return None;

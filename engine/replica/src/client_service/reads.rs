@@ -1,13 +1,19 @@
-//! Consumers' reads: committed records and nothing else, whatever replica id a reader claims.
+//! Serves consumer Fetch requests. Consumers see only committed records, whatever replica id they
+//! claim.
 //!
-//! A Fetch with nothing to read is parked until there is something, or its time is over; one whose
-//! records are on the disk waits for the read. `reads/filters.rs` has the further steps of a Fetch
+//! Records in memory are returned immediately. Otherwise a Fetch waits in one of three places:
+//!
+//! - `parked`, until new records are committed or its wait time expires;
+//! - `reading`, while its disk read is in progress;
+//! - `busy`, until a disk read slot is free.
+//!
+//! Responses shrink as the memory budget runs low. `reads/filters.rs` adds the steps for a Fetch
 //! with a key filter.
 
 mod filters;
 
 use super::broker::Broker;
-use super::context::{Context, Requester, Waits, positive_ms};
+use super::context::{Context, PendingRequests, Requester, positive_ms};
 use super::known_errors::known_error;
 use super::read_ahead::ReadAhead;
 use super::reader::{Reader, shows_control_records};
@@ -25,34 +31,34 @@ use quorate_wire::fetch::{
 use quorate_wire::{ApiKey, ApiResponse};
 use std::collections::{HashMap, VecDeque};
 
-/// Records in one response, at most. It is Kafka's default of `fetch.max.bytes`.
+/// Maximum bytes of records in one response (Kafka's default `fetch.max.bytes`).
 const FETCH_BYTES_MAX: usize = 55 << 20;
 
-/// The longest that a consumer's Fetch is held, whatever it asks for.
+/// Upper limit on the wait time that a consumer's Fetch may request.
 const FETCH_WAIT_MAX_MS: u64 = 30_000;
 
-/// How soon readers that the disk has no room for ask again.
+/// Retry interval for readers that found no free disk read slot.
 const BUSY_RETRY_MS: u64 = 5;
 
 const SPARE_MAX: usize = 1024;
 
-/// The Fetches that wait.
+/// All pending consumer Fetch requests.
 pub(super) struct Readers {
-    /// They have too little to read yet.
+    /// Readers that are waiting for more records to be committed.
     parked: Vec<Reader>,
-    /// No parked reader is due before then.
+    /// A lower bound on the deadlines of the parked readers.
     parked_until: Option<Instant>,
     reading: HashMap<ReadId, Reader>,
-    /// Their records are on the disk, and they wait for their turn.
+    /// Readers queued for a free disk read slot.
     busy: VecDeque<Reader>,
     busy_retry: Instant,
     ahead: ReadAhead,
     filters: Filters,
-    /// Responses for one partition that have left. New ones use their memory.
+    /// Allocations from sent single-partition responses, kept for reuse.
     spare: Vec<Vec<FetchTopicResponse>>,
-    /// The memory for the next list of parked readers.
+    /// An empty vector that is swapped with `parked` to avoid allocating on each commit.
     woken: Vec<Reader>,
-    /// What readers may be given until the loop says anew.
+    /// The remaining memory budget for responses, refreshed by the event loop.
     pub room: AnswerRoom,
 }
 
@@ -76,8 +82,8 @@ impl Default for Readers {
     }
 }
 
-impl Waits for Readers {
-    fn needs_each_turn(&self) -> bool {
+impl PendingRequests for Readers {
+    fn needs_polling(&self) -> bool {
         self.room.last == 0 || self.has_filter_work()
     }
 
@@ -166,7 +172,7 @@ impl Readers {
             }
         }
         let wait_ms = positive_ms(request.max_wait_ms).min(FETCH_WAIT_MAX_MS);
-        // A Fetch that already has something to say does not wait, nor one that wants no records.
+        // Respond immediately if there is an error to report or `min_bytes` is zero.
         let is_done = faulty || request.min_bytes <= 0;
         let wait_ms = if is_done { 0 } else { wait_ms };
         let Some((topic, partition, asked)) = found else {
@@ -197,7 +203,7 @@ impl Readers {
         self.read(cx, reader);
     }
 
-    /// Responds to a reader, or parks it until there is something.
+    /// Responds to a Fetch if possible, and otherwise queues it.
     fn read(&mut self, cx: &mut Context, mut reader: Reader) {
         if self.room.last == 0 {
             return cx.responses.push(ended_wait(cx.broker, cx.replica, reader));
@@ -209,7 +215,7 @@ impl Readers {
         if !may_wait {
             reader.rewind();
         }
-        // Half of the free memory stays for others. Without any, readers get little at a time.
+        // Leave half of the free memory for other readers, but always allow a small read.
         let reserved = self.reading.values().map(|other| other.bytes_max).sum();
         let share = self.room.plenty.saturating_sub(reserved) / 2;
         reader.bytes_max = reader.bytes_max.min(share.max(SHARE_BYTES));
@@ -227,7 +233,7 @@ impl Readers {
             } else if let Some(read) = self.read_slice(cx, &reader) {
                 read
             } else {
-                return self.filters.wait_for_turn(cx.now.instant, reader);
+                return self.filters.wait_for_slot(cx.now.instant, reader);
             };
             match read {
                 CommittedRead::Records(slice) if reader.filter.is_some() => {
@@ -272,9 +278,11 @@ impl Readers {
         self.busy.push_back(reader);
     }
 
-    /// Reads for a voter that repairs its log. Every node serves that, also without a leader: the
-    /// voter may be the one that a majority lacks. The batches need not be committed. The voter
-    /// takes only those with the offset and the epoch that its own log has there.
+    /// Reads batches for a voter that is repairing its log.
+    ///
+    /// Any node serves this, even without a leader, because the damaged voter may be needed for a
+    /// majority. The batches need not be committed, since the voter accepts only those whose offset
+    /// and epoch match its own log.
     fn read_for_repair(&mut self, cx: &mut Context, reader: Reader) {
         match cx.replica.read_for_repair(reader.asked, reader.bytes_max) {
             Ok(id) => self.wait_for_disk(id, reader),
@@ -293,7 +301,7 @@ impl Readers {
         reader.requester.answer(ApiResponse::Fetch(reader.response))
     }
 
-    /// Reads for those that had to wait, in their order, as far as there is room.
+    /// Retries queued readers in order, until the disk read slots run out.
     fn retry_busy(&mut self, cx: &mut Context) {
         for _ in 0..self.busy.len() {
             let Some(reader) = self.busy.pop_front() else {
@@ -302,14 +310,14 @@ impl Readers {
             let waiting = self.busy.len();
             self.read(cx, reader);
             if self.busy.len() > waiting {
-                // No room: back to the front of the line.
+                // No slot was free, so put the reader back at the front of the queue.
                 self.busy.rotate_right(1);
                 return;
             }
         }
     }
 
-    /// A read of the disk is done.
+    /// Resumes the Fetch or prefetch that was waiting for disk read `id`.
     pub(super) fn on_read(
         &mut self,
         cx: &mut Context,
@@ -334,14 +342,14 @@ impl Readers {
                     None => self.read(cx, reader),
                 }
             }
-            // The log changed underneath, or is damaged: the client asks again.
+            // The log has changed or is damaged, so the client must retry.
             Err(error) if cx.broker.serves_reads(cx.replica) => {
                 cx.responses
                     .push(failed_read(cx.broker, cx.replica, reader, error));
             }
             _ => self.read(cx, reader),
         }
-        self.give_turns(cx);
+        self.assign_filter_slots(cx);
         self.retry_busy(cx);
     }
 
@@ -359,7 +367,7 @@ impl Readers {
         assert!(other.is_none(), "two readers wait for one read");
     }
 
-    /// The high watermark moved: readers get what is new.
+    /// Wakes the parked readers after the high watermark has advanced.
     pub(super) fn on_commit(&mut self, cx: &mut Context) {
         self.parked_until = None;
         if self.parked.is_empty() {
@@ -380,7 +388,8 @@ impl Readers {
         self.woken = woken;
     }
 
-    /// Fills the reader's response like the last one, if that has records and there is memory.
+    /// Copies the previous response's records into the reader's response. Returns `false` if there
+    /// are none or they exceed the memory budget.
     fn copy_last_response(&mut self, cx: &mut Context, reader: &mut Reader) -> bool {
         if let Some(ApiResponse::Fetch(last)) = cx.responses.last().and_then(Answer::response)
             && let [topic] = &last.responses[..]
@@ -400,9 +409,10 @@ impl Readers {
         false
     }
 
-    /// Responds to the readers that have waited long enough, and reads for those that the disk had
-    /// no room for. When memory for responses is used up nobody waits: other responses of the same
-    /// connection may lie behind this one, and it is they that take the memory.
+    /// Completes fetches that have timed out, and retries those queued for the disk.
+    ///
+    /// If response memory is exhausted, all parked fetches are completed. A parked Fetch blocks
+    /// later responses on its connection, and those may be what holds the memory.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         let is_exhausted = self.room.last == 0;
         if self
@@ -421,7 +431,7 @@ impl Readers {
         if !self.busy.is_empty() && cx.now.instant >= self.busy_retry {
             self.retry_busy(cx);
         }
-        self.give_turns(cx);
+        self.assign_filter_slots(cx);
         self.ahead.on_tick(cx.now.instant, cx.replica);
     }
 }
@@ -446,14 +456,14 @@ fn fetch_fault(
     if again || filters::is_invalid(partition) {
         return Some(ErrorCode::INVALID_REQUEST);
     }
-    // A snapshot has other bytes.
+    // A snapshot does not preserve the original batches, so it is useless for a repair.
     if partition.is_repair && partition.fetch_offset < replica.raft().log_start_offset() {
         return Some(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     epoch_fault(replica, partition.current_leader_epoch)
 }
 fn failed_read(broker: &Broker, replica: &Replica, mut reader: Reader, error: ErrorCode) -> Answer {
-    // The client first learns how far its filter has come. Its next Fetch gets the error.
+    // Report the filter's progress first. The client's next Fetch gets the error.
     if !reader.has_advanced() {
         reader.partition_mut().error_code =
             known_error(ApiKey::Fetch, reader.requester.origin.version, error);
@@ -467,7 +477,9 @@ fn failed_read(broker: &Broker, replica: &Replica, mut reader: Reader, error: Er
     );
     reader.requester.answer(ApiResponse::Fetch(reader.response))
 }
-/// Versions before 16 cannot carry the leader's address, so they do not name it, as in Kafka.
+/// Adds the current leader to a Fetch response that has a stale-leader error.
+///
+/// As in Kafka, this is skipped before version 16, which introduced the leader's address.
 /// kafka-python stalls on the id of a node that it does not know.
 fn name_leader_in_fetch(
     broker: &Broker,
@@ -498,7 +510,7 @@ fn name_leader_in_fetch(
         response.node_endpoints = broker.broker_endpoint(origin, leader);
     }
 }
-/// The response to a reader that gets no records.
+/// Builds the response for a Fetch that stops waiting without any records.
 fn ended_wait(broker: &Broker, replica: &Replica, reader: Reader) -> Answer {
     let error = match replica.raft().high_watermark() {
         Some(_) if broker.serves_reads(replica) => ErrorCode::NONE,
@@ -518,7 +530,7 @@ fn fill_offsets(broker: &Broker, replica: &Replica, reader: &mut Reader) {
     let end = end.unwrap_or(Offset(-1));
     (partition.high_watermark, partition.last_stable_offset) = (end, end);
 }
-/// A client that names an epoch wants to be told when it is not the leader's.
+/// Returns an error code if the client specified a leader epoch other than the current one.
 pub(super) fn epoch_fault(replica: &Replica, epoch: Epoch) -> Option<ErrorCode> {
     let own = replica.raft().epoch();
     if epoch.0 < 0 || epoch == own {

@@ -1,11 +1,12 @@
-//! The list of all requests that wait for their responses. A new kind needs one row here.
+//! Lists every component that holds pending requests, and broadcasts events to all of them. A new
+//! component needs one entry here.
 
 use super::access_changes::AccessChanges;
 use super::appends::Appends;
 use super::broker::Broker;
 use super::changes::Changes;
 use super::confirmations::Confirmations;
-use super::context::{Requester, Waits};
+use super::context::{PendingRequests, Requester};
 use super::forwards::Forwards;
 use super::groups::Groups;
 use super::idle_admins::IdleAdmins;
@@ -23,7 +24,7 @@ macro_rules! waiting {
             $($(#[$doc])* pub $name: $part,)*
         }
 
-        impl Waits for Waiting {
+        impl PendingRequests for Waiting {
             fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
                 $(self.$name.forget(is_gone);)*
             }
@@ -32,8 +33,8 @@ macro_rules! waiting {
                 Instant::earliest([$(self.$name.deadline(),)*])
             }
 
-            fn needs_each_turn(&self) -> bool {
-                $(self.$name.needs_each_turn())||*
+            fn needs_polling(&self) -> bool {
+                $(self.$name.needs_polling())||*
             }
 
             fn on_leadership_lost(
@@ -49,24 +50,24 @@ macro_rules! waiting {
 }
 
 waiting! {
-    /// Produce waits for its check, for a leader, or for its commit.
+    /// Produce requests waiting for validation, a leader or a commit.
     appends: Appends,
-    /// Fetch waits for records, for the disk or for its filter.
+    /// Fetch requests waiting for records, a disk read or a key filter.
     readers: Readers,
-    /// GetKey waits for the index, for a commit or for the disk.
+    /// GetKey requests waiting for the key index, a commit or a disk read.
     key_reads: KeyReads,
-    /// A change of the voters or of the policy waits for the core and for its commit.
+    /// Voter and policy changes waiting to be accepted or committed.
     changes: Changes,
-    /// A change of users or rules waits for its commit.
+    /// User and ACL changes waiting to be committed.
     access: AccessChanges,
-    /// A read that must be current waits for a majority.
+    /// Requests waiting for a majority to confirm this node's leadership.
     confirmations: Confirmations,
-    /// A request of a consumer group waits for other members or for a commit.
+    /// Consumer group requests waiting for other members or a commit.
     groups: Groups,
-    /// ListOffsets waits for a search by time.
+    /// ListOffsets requests waiting for a timestamp search.
     searches: Searches,
-    /// A request that was passed on waits for the leader.
+    /// Forwarded requests waiting for the leader's response.
     forwards: Forwards,
-    /// An idle admin client may wait for a controller that is gone.
+    /// Idle admin connections that must be closed if their controller goes away.
     admins: IdleAdmins,
 }

@@ -1,4 +1,4 @@
-//! The stages of a member, from its start to its end.
+//! Tests of a member's shutdown and failure handling, and the harness for the submodules.
 
 mod dropped_responses;
 mod final_errors;
@@ -27,17 +27,17 @@ use std::sync::Arc;
 const TOPIC: &str = "__cluster_metadata";
 const VERSION: i16 = 10;
 
-/// A member with a disk that flushes only when told, and peers that grant every vote and respond to
-/// nothing else.
-struct Driven {
+/// A test member whose disk flushes only on demand, and whose peers grant every vote but ignore
+/// other requests.
+struct Harness {
     member: Member,
     now: Now,
-    /// Where the last append ends, and the last flush.
+    /// The end offset of the last appended batch.
     appended: Offset,
     flushed: Offset,
     is_log_closed: bool,
-    /// Errors of the responses to clients.
-    told: Vec<ErrorCode>,
+    /// The error codes of the Produce responses sent so far.
+    results: Vec<ErrorCode>,
     stored_holders: Vec<u64>,
 }
 
@@ -63,8 +63,8 @@ fn introduction(id: NodeId) -> Introduction {
     }
 }
 
-impl Driven {
-    /// The leader of so many voters.
+impl Harness {
+    /// Creates a member that leads a quorum with the given number of voters.
     fn leader(voters: NodeId) -> Self {
         let now = Now {
             instant: Instant(1_000_000_000),
@@ -111,23 +111,23 @@ impl Driven {
             ReplicaOptions::default(),
             now,
         );
-        let mut driven = Self {
+        let mut harness = Self {
             member: Member::new(replica, service),
             now,
             appended: Offset(0),
             flushed: Offset(0),
             is_log_closed: false,
-            told: Vec::new(),
+            results: Vec::new(),
             stored_holders: Vec::new(),
         };
-        while driven.member.replica.raft().role() != Role::Leader {
-            driven.pass(100);
+        while harness.member.replica.raft().role() != Role::Leader {
+            harness.pass(100);
         }
-        driven.flush();
-        driven
+        harness.flush();
+        harness
     }
 
-    /// Time passes; then a turn.
+    /// Advances the clock by `ms` and runs one iteration.
     fn pass(&mut self, ms: u64) {
         self.now.instant = self.now.instant.plus_ms(ms);
         self.turn();
@@ -170,14 +170,14 @@ impl Driven {
                     panic!("{answer:?}")
                 };
                 let partition = &response.responses[0].partition_responses[0];
-                self.told.push(partition.error_code);
+                self.results.push(partition.error_code);
             }
             Work::Send(..) | Work::Committed(_) | Work::Became(..) => {}
             other => panic!("{other:?}"),
         }
     }
 
-    /// All that is appended reaches the disk.
+    /// Reports all appended batches as flushed and runs one iteration.
     fn flush(&mut self) {
         self.report_flush();
         self.turn();
@@ -202,14 +202,14 @@ impl Driven {
         self.member.on_log_event(self.now, &flushed);
     }
 
-    /// A client appends a record.
+    /// Sends a Produce request with one record.
     fn produce(&mut self) {
         let mut builder = BatchBuilder::produced();
         builder.push(NewRecord::value(1_000, b"x"));
         self.send(0, 60_000, builder.build());
     }
 
-    /// A client sends a batch on the connection with this number.
+    /// Sends `batch` in a Produce request on the given connection.
     fn send(&mut self, connection: u64, timeout_ms: i32, batch: Vec<u8>) {
         let partition = ProducePartition {
             index: 0,
@@ -238,7 +238,7 @@ impl Driven {
         self.turn();
     }
 
-    /// Lets the last responses leave, and seals the log.
+    /// Drives a lingering member through to `Done`, checking each stage.
     fn close(&mut self) {
         assert_eq!(self.member.stage(), Stage::Lingering);
         self.pass(LINGER_MS - 1);
@@ -253,90 +253,94 @@ impl Driven {
 
 #[test]
 fn shutdown_waits_for_the_commit_of_appends_and_refuses_new_ones() {
-    let mut driven = Driven::leader(1);
-    driven.produce();
-    driven.member.stop(driven.now);
-    driven.produce();
-    assert_eq!(driven.told, [ErrorCode::NOT_LEADER_OR_FOLLOWER]);
-    driven.pass(DRAIN_MS - 1);
-    assert_eq!(driven.member.stage(), Stage::Draining);
-    driven.flush();
-    assert_eq!(driven.told[1..], [ErrorCode::NONE]);
-    driven.close();
+    let mut harness = Harness::leader(1);
+    harness.produce();
+    harness.member.stop(harness.now);
+    harness.produce();
+    assert_eq!(harness.results, [ErrorCode::NOT_LEADER_OR_FOLLOWER]);
+    harness.pass(DRAIN_MS - 1);
+    assert_eq!(harness.member.stage(), Stage::Draining);
+    harness.flush();
+    assert_eq!(harness.results[1..], [ErrorCode::NONE]);
+    harness.close();
 }
 
 #[test]
 fn shutdown_waits_for_a_slow_disk_and_an_absent_successor_only_for_a_time() {
-    let mut driven = Driven::leader(3);
-    driven.produce();
-    driven.member.stop(driven.now);
-    driven.turn();
-    let deadline = driven.member.next_deadline();
-    assert!(deadline <= Some(driven.now.instant.plus_ms(DRAIN_MS)));
-    driven.pass(DRAIN_MS);
-    assert_eq!(driven.member.stage(), Stage::Leaving);
-    driven.pass(SUCCESSOR_MS - 1);
-    assert_eq!(driven.member.stage(), Stage::Leaving);
-    driven.pass(1);
-    driven.turn();
-    assert_eq!(driven.member.stage(), Stage::Closing);
-    assert!(driven.is_log_closed);
+    let mut harness = Harness::leader(3);
+    harness.produce();
+    harness.member.stop(harness.now);
+    harness.turn();
+    let deadline = harness.member.next_deadline();
+    assert!(deadline <= Some(harness.now.instant.plus_ms(DRAIN_MS)));
+    harness.pass(DRAIN_MS);
+    assert_eq!(harness.member.stage(), Stage::Leaving);
+    harness.pass(SUCCESSOR_MS - 1);
+    assert_eq!(harness.member.stage(), Stage::Leaving);
+    harness.pass(1);
+    harness.turn();
+    assert_eq!(harness.member.stage(), Stage::Closing);
+    assert!(harness.is_log_closed);
 }
 
 #[test]
 fn second_signal_skips_the_hand_over_and_still_seals_the_log() {
     for has_begun in [false, true] {
-        let mut driven = Driven::leader(3);
-        driven.produce();
+        let mut harness = Harness::leader(3);
+        harness.produce();
         if has_begun {
-            driven.member.stop(driven.now);
-            driven.pass(DRAIN_MS);
-            assert_eq!(driven.member.stage(), Stage::Leaving);
+            harness.member.stop(harness.now);
+            harness.pass(DRAIN_MS);
+            assert_eq!(harness.member.stage(), Stage::Leaving);
         }
-        driven.member.stop_at_once(driven.now);
-        driven.turn();
+        harness.member.stop_at_once(harness.now);
+        harness.turn();
         // Later signals change nothing.
-        driven.member.stop_at_once(driven.now);
-        driven.member.stop(driven.now);
-        driven.close();
+        harness.member.stop_at_once(harness.now);
+        harness.member.stop(harness.now);
+        harness.close();
     }
 }
 
 #[test]
 fn failed_disk_ends_the_member_without_sealing_the_log() {
-    let mut driven = Driven::leader(3);
-    driven.produce();
+    let mut harness = Harness::leader(3);
+    harness.produce();
     let error = io::Error::from(io::ErrorKind::Other);
-    let stored = driven.member.on_holders_stored(driven.now, 1, Err(error));
+    let stored = harness.member.on_holders_stored(harness.now, 1, Err(error));
     assert!(stored.is_err());
-    assert_eq!(driven.member.stage(), Stage::Failed);
-    driven.produce();
-    driven.flush();
-    assert!(!driven.told.contains(&ErrorCode::NONE), "{:?}", driven.told);
-    driven.member.stop(driven.now);
-    driven.pass(FAREWELL_MS - 1);
-    assert_eq!(driven.member.stage(), Stage::Failed);
-    driven.pass(1);
-    assert_eq!(driven.member.stage(), Stage::Done);
-    assert!(!driven.is_log_closed);
+    assert_eq!(harness.member.stage(), Stage::Failed);
+    harness.produce();
+    harness.flush();
+    assert!(
+        !harness.results.contains(&ErrorCode::NONE),
+        "{:?}",
+        harness.results
+    );
+    harness.member.stop(harness.now);
+    harness.pass(RESIGN_MS - 1);
+    assert_eq!(harness.member.stage(), Stage::Failed);
+    harness.pass(1);
+    assert_eq!(harness.member.stage(), Stage::Done);
+    assert!(!harness.is_log_closed);
 }
 
 #[test]
 fn holders_of_voter_ids_are_stored_again_after_a_full_disk() {
-    let mut driven = Driven::leader(3);
-    let replica = &mut driven.member.replica;
-    replica.on_introduced(driven.now, 2, &introduction(2));
-    driven.turn();
-    let [version] = driven.stored_holders[..] else {
-        panic!("{:?}", driven.stored_holders)
+    let mut harness = Harness::leader(3);
+    let replica = &mut harness.member.replica;
+    replica.on_introduced(harness.now, 2, &introduction(2));
+    harness.turn();
+    let [version] = harness.stored_holders[..] else {
+        panic!("{:?}", harness.stored_holders)
     };
     let full = io::Error::from(io::ErrorKind::StorageFull);
-    let stored = driven
+    let stored = harness
         .member
-        .on_holders_stored(driven.now, version, Err(full));
+        .on_holders_stored(harness.now, version, Err(full));
     stored.expect("a full disk is no end");
-    driven.pass(FULL_DISK_RETRY_MS - 1);
-    assert_eq!(driven.stored_holders, [version]);
-    driven.pass(1);
-    assert_eq!(driven.stored_holders, [version, version]);
+    harness.pass(FULL_DISK_RETRY_MS - 1);
+    assert_eq!(harness.stored_holders, [version]);
+    harness.pass(1);
+    assert_eq!(harness.stored_holders, [version, version]);
 }

@@ -1,5 +1,5 @@
-//! Appends the records of users and rules. No limit for data counts them, so a removal is never
-//! refused because clients have filled the log.
+//! Appends user and ACL records. They are exempt from the log quota, so that access can be revoked
+//! even after clients have filled the log.
 
 use super::Replica;
 use crate::now::Now;
@@ -9,11 +9,11 @@ use quorate_security::is_in_use;
 use quorate_storage::{AccessTables, DerivedState, StampedBatch};
 use std::sync::Arc;
 
-/// The tables at an end of the log, in one of its generations.
+/// A version of the access tables, with the log generation and end offset that it belongs to.
 pub(crate) type AccessVersion = (Generation, Offset, Option<Arc<AccessTables>>);
 
 impl Replica {
-    /// A control batch was appended.
+    /// Queues the new access tables for the client service if `batch` changes users or ACL rules.
     pub(super) fn note_access(&mut self, batch: &StampedBatch) {
         if access_edits_in(&batch.bytes).is_some()
             && let Some(log) = self.derived_state()
@@ -23,20 +23,20 @@ impl Replica {
         }
     }
 
-    /// Appends a record with these encoded edits, or a filler if there are none. Returns the end of
-    /// the log, or `None` if this replica takes no appends.
+    /// Appends an access record with the encoded `edits`, or a no-op record if they are empty.
+    /// Returns the new log end offset, or `None` if this replica cannot append.
     pub(crate) fn append_access(&mut self, now: Now, edits: &[u8]) -> Option<Offset> {
         let batch = match edits {
             [] => filler_batch(now.wall_ms),
             edits => access_batch(edits, now.wall_ms),
         };
         self.append_as_leader(now, &batch[..], 1).ok()?;
-        self.obey_condition_settings();
+        self.apply_condition_settings();
         Some(self.raft.log_end_offset())
     }
 
-    /// Whether this replica leads a new log of `quorate start` that still lacks its users: it has
-    /// no data yet, or an earlier leader has begun the import.
+    /// Returns whether this leader should import users and ACL rules automatically. That applies to
+    /// a new `quorate start` log that has no data yet or has an unfinished import.
     pub(crate) fn may_begin_with_access(&self) -> bool {
         let is_blank = |log: &DerivedState| match &log.access {
             Some(tables) => !is_in_use(tables),

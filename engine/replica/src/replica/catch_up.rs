@@ -1,8 +1,9 @@
-//! A replica that was away gets what it missed from the disk, as fast as it can take it. While
-//! clients append this gives way to them: its reads, its writes and its flushes would hold up
-//! commits, which wait for one small write each.
+//! Rate-limits the disk reads that serve lagging replicas.
 //!
-//! It still is faster than the log grows, so it comes to an end under any load.
+//! On an idle quorum, a replica catches up as fast as it can. While clients are appending, catch-up
+//! is throttled, because its reads, writes and flushes would delay commits, each of which waits for
+//! one small write. The allowed rate is always higher than the append rate, so the limit never
+//! keeps a replica from catching up.
 
 use super::{ReadId, Replica};
 use crate::work::Work;
@@ -10,22 +11,23 @@ use quorate_raft::{Instant, Pacer};
 use quorate_storage::{ReadPlan, Reader, SnapshotRead};
 use std::collections::VecDeque;
 
-/// What goes out at once beside them: the replica flushes as much at once, and commits wait for it.
+/// The read size that is always allowed while throttled. It is small because the replica flushes
+/// each response in one go, which delays commits.
 const BYTES_AT_ONCE: usize = 128 * 1024;
 
-/// A replica catches up by so many times the bytes that clients append, besides its rate.
+/// Extra catch-up bytes allowed per byte that clients append, on top of the base rate.
 const TIMES_APPENDED: u64 = 2;
 
-/// What a replica gets from the disk.
+/// A disk read on behalf of a lagging replica.
 #[derive(Debug)]
 pub(crate) enum DiskRead {
-    /// Records of the log.
+    /// A read of log records.
     Log(ReadPlan),
-    /// A piece of a snapshot.
+    /// A read of a snapshot chunk.
     Snapshot(SnapshotRead),
 }
 
-/// When which read may begin.
+/// A rate-limited queue of disk reads for lagging replicas.
 #[derive(Debug)]
 pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
     pacer: Pacer,
@@ -44,33 +46,34 @@ impl<R> CatchUp<R> {
         self.pacer = Pacer::new(bytes_per_s, TIMES_APPENDED);
     }
 
-    /// Clients append so many bytes.
+    /// Records that clients have appended `bytes` bytes.
     pub(super) fn on_append(&mut self, now: Instant, bytes: usize) {
         self.pacer.on_append(now, bytes as u64);
     }
 
-    /// How much a read should be for, of the `bytes_max` that are asked for.
+    /// Caps the requested read size at what the rate limit currently allows.
     pub(super) fn bytes_max(&mut self, now: Instant, bytes_max: usize) -> usize {
         let budget = self.pacer.budget(now).unwrap_or(usize::MAX);
         bytes_max.min(budget.max(BYTES_AT_ONCE))
     }
 
-    /// A replica was given so many. A single batch may be more than was asked for.
+    /// Charges the bytes actually sent to the rate limit. A single batch can exceed the requested
+    /// size.
     pub(super) fn on_sent(&mut self, bytes: usize) {
         self.pacer.spend(bytes as u64);
     }
 
-    /// Takes a read in, until it is its turn.
+    /// Queues a read until the rate limit allows it.
     fn hold(&mut self, read: R) {
         self.held.push_back(read);
     }
 
-    /// Forgets reads that nobody waits for any more.
+    /// Drops the queued reads for which `is_wanted` returns `false`.
     pub(super) fn retain(&mut self, is_wanted: impl FnMut(&R) -> bool) {
         self.held.retain(is_wanted);
     }
 
-    /// The next read, if it is its turn.
+    /// Returns the next queued read if the rate limit allows it.
     fn next(&mut self, now: Instant) -> Option<R> {
         if self.next_deadline()? > now {
             return None;
@@ -85,13 +88,13 @@ impl<R> CatchUp<R> {
 }
 
 impl Replica {
-    /// Begins the read for a replica, or holds it until it is its turn.
-    pub(super) fn read_in_turn(&mut self, now: Instant, id: ReadId, read: DiskRead) {
+    /// Starts a read for a lagging replica, or queues it if the rate limit is exceeded.
+    pub(super) fn start_paced_read(&mut self, now: Instant, id: ReadId, read: DiskRead) {
         self.catch_up.hold((id, read));
         self.begin_held_reads(now);
     }
 
-    /// Begins the reads whose turn it is.
+    /// Starts as many queued reads as the rate limit allows.
     pub(super) fn begin_held_reads(&mut self, now: Instant) {
         while let Some((id, read)) = self.catch_up.next(now) {
             self.emit(match read {
@@ -110,8 +113,8 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    /// Bytes that a replica gets in a second that asks again at once, while `appended` bytes are
-    /// appended each millisecond.
+    /// Returns how many bytes a continuously fetching replica receives in one second, while clients
+    /// append `appended` bytes per millisecond.
     fn sent_in_a_second(appended: usize) -> usize {
         let mut catch_up = CatchUp::new(BYTES_PER_S);
         let mut sent = 0;

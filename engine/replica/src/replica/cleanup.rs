@@ -1,17 +1,21 @@
-//! Decides which records may be removed. `snapshots.rs` carries the decision out.
+//! Decides which records retention and compaction may remove. `snapshots.rs` does the removal.
 //!
-//! | what goes | who decides | by what |
+//! | what is removed | who decides | based on |
 //! |---|---|---|
 //! | old records | the leader | size, timestamps on the majority's clock, or its running time |
-//! | replaced records | each node | the policy, once the node has caught up with its leader |
-//! | tombstones | the leader | its running time since all voters hide the deleted values |
+//! | overwritten records | each node | the policy, once the node has caught up with its leader |
+//! | tombstones | the leader | its running time since all voters hid the deleted values |
 //!
-//! Followers report their clocks and their compaction in each Fetch. The leader's response says
-//! what it has removed. A leader of an older release or of Kafka says only where its log begins.
-//! Its followers then keep all tombstones.
+//! A record is hidden once consumers read its offset range from a compacted snapshot, even if a
+//! segment still contains it. A consumer can move between voters, so a tombstone must stay as long
+//! as any voter could serve the value that it deletes.
 //!
-//! Records that all voters have hidden stay hidden under each later policy. Their tombstones may be
-//! gone. A node that was away compacts that far before it serves those offsets.
+//! Followers report their wall clock and compaction progress in each Fetch, and the leader's
+//! response says what it has removed. A leader running Kafka or an older release reports only its
+//! log start offset, so its followers keep all tombstones.
+//!
+//! Records that all voters have hidden stay hidden under any later policy, because their tombstones
+//! may be gone. A node that was offline compacts that far before it serves those offsets.
 
 use super::Replica;
 use super::cleanup_mutant::CleanupMutant;
@@ -26,57 +30,59 @@ use quorate_storage::{Ages, SnapshotInfo, SnapshotPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Between two updates of the ages.
+/// Interval between updates of the record ages.
 const TICK_MS: u64 = 250;
 
-/// A longer gap between two updates is a pause or a jump of the clock. Only this much of it counts.
+/// Maximum time that one update adds to the record ages. A longer gap indicates a process pause or
+/// a clock jump.
 const GAP_MAX_MS: u64 = 1_000;
 
-/// A follower has caught up if it had all committed records so recently.
+/// Maximum lag at which a follower counts as caught up.
 const CAUGHT_UP_MS: u64 = 1_000;
 
-/// Responses that a node handles so soon after a pause may be older than the pause.
+/// Period after a process pause in which received responses may predate the pause.
 const STALE_RESPONSES_MS: u64 = 500;
 
-/// Consumers that follow the log get every record, unless they lag for longer than this.
+/// Delay before consumers are switched to a new compacted snapshot. Consumers that lag less than
+/// this see every record.
 const HIDE_AFTER_MS: u64 = 2_000;
 
-/// Tombstones stay so much longer, for records that were read ahead.
+/// Extra time that tombstones are kept, to cover values that were prefetched for consumers.
 const READ_AHEAD_MS: u64 = 2_000;
 
-/// Between two searches for segments that are too old, and for those that are too many.
+/// Interval between scans for segments that have exceeded `retention.ms`.
 const AGE_SEARCH_MS: u64 = 10_000;
 const SIZE_SEARCH_MS: u64 = 1_000;
 
-/// The state of these decisions.
+/// The state behind retention and compaction decisions.
 #[derive(Debug, Default)]
 pub(super) struct Cleaner {
     ages: Ages,
     ticked_at: Instant,
-    /// The end of the last pause of this process.
+    /// When this process started or last resumed from a pause.
     awake_since: Instant,
-    /// When the ages are stored next. `None`: no record waits for its age.
+    /// When to next persist the record ages, or `None` if no record is waiting to expire.
     store_at: Option<Instant>,
     warning: ClockWarning,
     clock: SteadyClock,
-    /// What this replica has decided as the leader of an epoch.
+    /// The cleanup progress that this replica decided as leader, and the epoch in which it did.
     decided: Option<(Epoch, CleanupProgress)>,
-    /// Consumers read the records before this offset from the snapshot.
+    /// The offset below which consumers read from the compacted snapshot.
     compacted_end: Offset,
-    /// Its next value, and when that counts.
+    /// The next value of `compacted_end`, and when it takes effect.
     next_compacted_end: Option<(Offset, Instant)>,
-    /// A leader has said that all voters hide the replaced records before this offset.
-    told_compacted_end: Offset,
-    /// A leader has said that it has removed all records before this offset.
-    told_earliest: Offset,
-    /// The value of [`Self::hidden_by_voters`] that was last given to the disk.
+    /// The offset below which all voters serve only compacted records, as reported by a leader.
+    leader_compacted_end: Offset,
+    /// The highest earliest-available offset that a leader has reported.
+    leader_earliest: Offset,
+    /// The value of [`Self::hidden_by_voters`] that was last submitted for storage.
     stored_hidden_end: Offset,
-    /// Retention has left no data record before this offset.
+    /// The offset below which retention has removed every data record.
     empty_until: Offset,
-    /// Since when compaction has had something to do.
+    /// When the log first had uncompacted data that is still waiting for compaction.
     dirty_since: Option<Instant>,
     searched_at: Option<Instant>,
-    /// The policy of the latest plan, and the switch that stops this plan.
+    /// The policy that the latest snapshot plan is based on, and the flag that cancels the plan.
     planned: Option<(CleanupPolicy, Arc<AtomicBool>)>,
     pub(super) mutant: Option<CleanupMutant>,
 }
@@ -93,14 +99,15 @@ impl Cleaner {
         }
     }
 
-    /// The node starts with this snapshot. It may have told a leader that it hides those records.
+    /// Switches consumers to the startup snapshot immediately, because the node may already have
+    /// reported that compaction to a leader.
     pub(super) fn on_start(&mut self, snapshot: &SnapshotInfo) {
         self.compacted_end = snapshot.id.offset;
     }
 
-    /// All voters have hidden the replaced records before this offset, at some time.
+    /// Returns the highest offset up to which all voters are known to have compacted.
     pub(super) fn hidden_by_voters(&self) -> Offset {
-        self.ages.compacted.newest().max(self.told_compacted_end)
+        self.ages.compacted.newest().max(self.leader_compacted_end)
     }
 
     fn is_mutant(&self, mutant: CleanupMutant) -> bool {
@@ -108,8 +115,10 @@ impl Cleaner {
     }
 }
 
-/// How long compaction waits for more work. Each snapshot writes the whole state, so a larger state
-/// waits longer. A short `delete.retention.ms` asks for haste.
+/// Returns how long compaction waits to accumulate more work.
+///
+/// Each snapshot rewrites the whole state, so a larger state waits longer. A short
+/// `delete.retention.ms` shortens the delay.
 fn compaction_delay_ms(policy: &CleanupPolicy, state_bytes: u64) -> u64 {
     let relaxed_ms = 30_000 + state_bytes / 64;
     let hasty_ms = tombstones_ms(policy).max(3_000) + state_bytes / 4096;
@@ -120,7 +129,7 @@ fn tombstones_ms(policy: &CleanupPolicy) -> u64 {
     policy.delete_retention_ms.max(0).unsigned_abs()
 }
 
-/// The age at which the policy removes records or tombstones, if it does.
+/// Returns the age at which the policy removes records or tombstones, if it has such a limit.
 fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
     match policy.cleanup {
         Cleanup::Keep => None,
@@ -130,9 +139,10 @@ fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
 }
 
 impl Replica {
-    // ---- what replicas tell each other ---------------------------------------------------------
+    // ---- Reports between replicas ----
 
-    /// Sends a request. A Fetch carries this follower's report.
+    /// Sends a request to a peer. If cleanup is enabled, attaches this follower's cleanup report to
+    /// a Fetch.
     pub(super) fn send(&mut self, now: Now, to: Peer, id: RequestId, mut request: Request) {
         if let Request::Fetch(fetch) = &mut request
             && self.cleanup_policy().cleanup != Cleanup::Keep
@@ -142,7 +152,7 @@ impl Replica {
         self.emit(Work::Send(to, id, request));
     }
 
-    /// What the leader of this epoch has removed, if it says so.
+    /// Returns the cleanup progress announced by the current leader, which may be this replica.
     pub(super) fn cleanup_progress(&self) -> Option<CleanupProgress> {
         let decided = self.cleaner.decided;
         let own = decided.filter(|(epoch, _)| *epoch == self.raft.epoch());
@@ -150,9 +160,10 @@ impl Replica {
         own.or_else(|| self.raft.leader_cleanup())
     }
 
-    // ---- what consumers get --------------------------------------------------------------------
+    // ---- Visibility to consumers ----
 
-    /// Consumers read the records before this offset from the snapshot, even if a segment has them.
+    /// Returns the offset below which consumers read from the snapshot, even if segments still hold
+    /// the records.
     pub(super) fn compacted_end(&self) -> Offset {
         let readable = self.snapshot().filter(|info| info.serves_consumers());
         let end = readable.map_or(Offset(0), |info| info.id.offset);
@@ -160,7 +171,7 @@ impl Replica {
         end.min(self.cleaner.compacted_end).max(start)
     }
 
-    /// This replica serves no record that another one before this offset replaces.
+    /// Returns the offset below which this replica serves at most one record per key.
     fn reported_end(&self) -> Offset {
         match self.may_repeat_keys() {
             true => Offset(0),
@@ -168,7 +179,8 @@ impl Replica {
         }
     }
 
-    /// A consumer that starts now gets no value whose tombstone is before this offset and gone.
+    /// Returns the offset from which a consumer that starts now needs every tombstone. Values
+    /// deleted by earlier tombstones are no longer served.
     pub(crate) fn tombstones_needed_from(&self) -> Offset {
         let kept_from = self.snapshot().map(|info| info.tombstones_from);
         self.reported_end().max(kept_from.unwrap_or_default())
@@ -178,21 +190,22 @@ impl Replica {
         self.snapshot().is_some_and(SnapshotInfo::may_repeat_keys)
     }
 
-    /// Whether a read at `from` must wait for the next snapshot. A new voter may still have values
-    /// whose tombstones the other voters are about to remove.
+    /// Returns whether a read at `from` must wait for the next compaction. A new voter may still
+    /// hold values whose tombstones the other voters are about to remove.
     pub(super) fn awaits_compaction(&self, from: Offset) -> bool {
         let everywhere = self.cleaner.hidden_by_voters();
         from < everywhere && self.compacted_end() < everywhere
     }
 
-    /// Whether records may have to be removed or hidden.
+    /// Returns whether this replica may have retention or compaction work to do.
     pub(super) fn has_cleanup(&self) -> bool {
         self.cleanup_policy().cleanup != Cleanup::Keep
             || self.awaits_compaction(Offset(0))
-            || self.cleaner.told_earliest > self.snapshot_start()
+            || self.cleaner.leader_earliest > self.snapshot_start()
     }
 
-    /// The earliest offset for ListOffsets. It equals `end` if retention has left no data record.
+    /// Returns the earliest offset for ListOffsets, which is `end` if retention has removed all
+    /// data.
     pub(crate) fn listed_earliest_offset(&self, end: Offset) -> Offset {
         match self.is_emptied() {
             true => end,
@@ -209,35 +222,36 @@ impl Replica {
         })
     }
 
-    /// No data record is at or after this offset.
+    /// Returns an exclusive upper bound on the offsets of data (non-control) records.
     fn data_end(&self) -> Offset {
         let end = self.raft.log_end_offset();
         self.derived_state()
             .map_or(end, |known| known.data_end.min(end))
     }
 
-    // ---- time ----------------------------------------------------------------------------------
+    // ---- Record ages and clocks ----
 
     pub(super) fn cleanup_deadline(&self) -> Option<Instant> {
         (self.has_cleanup()).then(|| self.cleaner.ticked_at.plus_ms(TICK_MS))
     }
 
-    /// Lets the records age, and stops the work for a policy that was replaced.
+    /// Updates the record ages and cleanup decisions, and cancels work based on an outdated policy.
     pub(super) fn tick_cleanup(&mut self, now: Now) {
         let policy = self.cleanup_policy();
         let cleaner = &mut self.cleaner;
         cleaner.clock.update(now);
-        // In each turn: an observer can be a voter and lead before the next tick.
+        // Do this in every iteration, because an observer could become leader before the next tick.
         if let Some(told) = self.raft.leader_cleanup() {
-            cleaner.told_compacted_end = cleaner.told_compacted_end.max(told.compacted_end);
-            cleaner.told_earliest = cleaner.told_earliest.max(told.earliest);
+            cleaner.leader_compacted_end = cleaner.leader_compacted_end.max(told.compacted_end);
+            cleaner.leader_earliest = cleaner.leader_earliest.max(told.earliest);
         }
         if let Some((_, stop)) = cleaner.planned.take_if(|(planned, _)| *planned != policy) {
             stop.store(true, Ordering::Relaxed);
             cleaner.searched_at = None;
         }
         let gap_ms = now.instant.ms_since(cleaner.ticked_at);
-        // Followers take a leader that says nothing for an older release.
+        // Decide at once in a new epoch, or followers would assume that the leader runs an older
+        // release.
         let is_silent = self.raft.role() == Role::Leader
             && (policy.cleanup != Cleanup::Keep || cleaner.hidden_by_voters() > Offset(0))
             && (cleaner.decided).is_none_or(|(epoch, _)| epoch != self.raft.epoch());
@@ -291,7 +305,7 @@ impl Replica {
         }
     }
 
-    /// The offset before which all voters serve only compacted records.
+    /// Returns the offset below which all voters currently serve only compacted records.
     fn compacted_everywhere(&self) -> Offset {
         if self.raft.cleanup_reports().count() + 1 < self.raft.voters().len() {
             return Offset(0);
@@ -326,15 +340,15 @@ impl Replica {
             (has_news && !self.saves_state()).then_some((self.raft.epoch(), progress));
     }
 
-    // ---- the next snapshot ---------------------------------------------------------------------
+    // ---- Planning the next snapshot ----
 
-    /// The policy, unless a change of it is not committed yet.
+    /// Returns the cleanup policy, or `None` if it is not known to be committed.
     fn settled_policy(&self) -> Option<CleanupPolicy> {
         let policy = self.derived.policies.before(self.raft.high_watermark()?);
         (policy == self.cleanup_policy()).then_some(policy)
     }
 
-    /// Whether the newest policy in the own log is the newest of the quorum.
+    /// Returns whether this replica is up to date enough to trust the latest policy in its own log.
     fn is_current(&self, now: Now) -> bool {
         let awake_ms = now.instant.ms_since(self.cleaner.awake_since);
         let is_recent = |ms: u64| ms <= CAUGHT_UP_MS && ms + STALE_RESPONSES_MS <= awake_ms;
@@ -346,7 +360,7 @@ impl Replica {
         }
     }
 
-    /// The work that is due, if any.
+    /// Returns a plan for the retention or compaction work that is due, if any.
     pub(super) fn plan_cleanup(&mut self, now: Now) -> Option<SnapshotPlan> {
         let (policy, committed) = (self.settled_policy()?, self.raft.high_watermark()?);
         if self.are_ages_due(now, &policy) {
@@ -388,15 +402,18 @@ impl Replica {
         .with_outline(self.derived.replay.outline())
     }
 
-    /// Ages are stored while records wait for them, so that restarts do not stop retention. After
-    /// `compact`, they are stored once more: nothing else says how far all voters had compacted.
+    /// Returns whether the record ages should be persisted now.
+    ///
+    /// They are stored periodically while records wait to expire, so that restarts do not stall
+    /// retention. They are also stored once after compaction is turned off, because nothing else
+    /// records how far all voters had compacted.
     fn are_ages_due(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
         let ages = &self.cleaner.ages;
         let waits = match policy.cleanup {
             Cleanup::Delete => ages.committed.newest() > self.earliest_offset(),
             _ => self.has_tombstones_before(ages.compacted.newest()),
         };
-        // Storing them would count as a snapshot that has succeeded.
+        // A successful write of the ages would wrongly clear the snapshot failure.
         let is_failing = self.is_disk_full() || self.snapshot_failures().reason.is_some();
         let is_unstored = ages.compacted.newest() > self.cleaner.stored_hidden_end;
         if is_unstored && policy.cleanup != Cleanup::Compact && !is_failing {
@@ -418,8 +435,8 @@ impl Replica {
             .is_some_and(|info| info.first_tombstone() < end)
     }
 
-    /// A log that is not compacted any more compacts only as far as other replicas have: all
-    /// voters, or one that needs a copy of its damaged snapshot.
+    /// Plans a compaction for a log whose policy is no longer `compact`. It goes only as far as all
+    /// voters had compacted, or as a replica needs to replace its damaged snapshot.
     fn plan_catch_up(
         &self,
         now: Now,
@@ -450,11 +467,11 @@ impl Replica {
         let delay_ms = compaction_delay_ms(&policy, self.snapshot().map_or(0, |info| info.bytes));
         let is_late = is_current && is_dirty && now.instant.ms_since(since) >= delay_ms;
         if is_late && start == self.raft.log_end_offset() && !self.is_disk_full() {
-            // The end of a snapshot names its bytes, so the next one needs another end. Only a
-            // leader can append; a follower waits for it.
+            // A snapshot is identified by its end offset, so a new one needs a longer log. Only the
+            // leader can append, and followers wait for its record.
             let _ = self.append_as_leader(now, &filler_batch(now.wall_ms), 1);
         }
-        // Whatever the policy is by now, the leader has shortened its own log that far.
+        // Compacting up to the leader's log start is safe under any policy.
         let end = match is_current {
             true => committed,
             false => committed.min(self.raft.leader_log_start()),
@@ -483,7 +500,7 @@ impl Replica {
     ) -> Option<SnapshotPlan> {
         let mut clock = self.check_clock(now);
         if self.raft.role() != Role::Leader {
-            // Only with the mutant.
+            // Reachable only with the `FollowerExpires` mutant.
             clock = ClockCheck::Agreed(now.wall_ms);
         } else if !self.is_current(now) {
             return None;
@@ -493,7 +510,7 @@ impl Replica {
         let old = age_ms.map(|age_ms| ages.committed.older_than(ages.running_ms, age_ms));
         let expired_end = old.unwrap_or_default().min(committed);
         if policy.retention_bytes >= 0 {
-            // Records of groups must not push data out.
+            // Consumer group records must not cause data to be deleted.
             let of_groups = self.group_bytes_from(self.index.log_start());
             policy.retention_bytes = policy.retention_bytes.saturating_add_unsigned(of_groups);
         }
@@ -521,8 +538,8 @@ impl Replica {
         Some(plan.with_expired_end(expired_end))
     }
 
-    /// A follower removes exactly what its leader has removed, also after the policy has changed.
-    /// It finishes that if it leads by then.
+    /// Plans the removal of exactly the records that the leader has removed. This continues even if
+    /// the policy changes or this replica becomes the leader.
     fn plan_to_follow(
         &self,
         now: Now,
@@ -531,11 +548,12 @@ impl Replica {
     ) -> Option<SnapshotPlan> {
         let leaders_start = self.raft.leader_log_start();
         let end = match self.cleanup_progress() {
-            _ if self.raft.role() == Role::Leader => self.cleaner.told_earliest,
+            _ if self.raft.role() == Role::Leader => self.cleaner.leader_earliest,
             _ if self.cleaner.is_mutant(CleanupMutant::FollowerExpires) => return None,
             Some(told) => told.earliest,
             None if policy.cleanup != Cleanup::Delete => return None,
-            // Before the present policy, the leader's log may begin later through compaction.
+            // A log start from before the current policy may be the result of compaction, not
+            // retention.
             None if self.is_current(now)
                 && leaders_start > self.derived.policies.cleanup_since() =>
             {

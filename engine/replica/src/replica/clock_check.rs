@@ -1,26 +1,32 @@
-//! Compares a leader's time of day with those that the other voters report in their Fetches.
+//! Keeps a wrong wall clock from deleting records too early.
+//!
+//! Voters report their wall clock in each Fetch. The leader expires records by timestamp only if a
+//! majority agrees with its own clock, and then uses a time that both it and a majority have
+//! reached. If the clocks disagree, retention by age pauses and a warning is logged.
 
 use crate::now::Now;
 use quorate_raft::{Instant, Raft};
 
-/// Two clocks agree if they differ by at most this.
+/// Maximum difference at which two wall clocks are considered to agree.
 const TOLERANCE_MS: u64 = 5_000;
 
-/// An older report says nothing about a clock.
+/// Age after which a voter's clock report is ignored.
 const FRESH_MS: u64 = 6_000;
 
-/// A Fetch that was delayed looks like a slow clock. So the first warning waits for newer ones.
+/// Delay before the first clock skew warning, because a delayed Fetch looks like a slow clock.
 const WARN_AFTER_MS: u64 = 1_000;
 const WARN_AGAIN_MS: u64 = 600_000;
 
-/// How the leader's time of day stands to that of the voters.
+/// The result of comparing the leader's wall clock with those of the other voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClockCheck {
-    /// A majority agrees. The leader and a majority have reached this time, in ms since 1970.
+    /// A majority agrees. Holds a Unix time in milliseconds that the leader and a majority have
+    /// reached.
     Agreed(i64),
-    /// No majority agrees. The leader is ahead of a voter by so many ms; negative: behind.
+    /// No majority agrees. Holds how many milliseconds the leader is ahead of a disagreeing voter
+    /// (negative if behind).
     Differs(i64),
-    /// Too few voters report their clocks. None of them disagrees.
+    /// Too few voters have reported their clocks, but none of them disagrees.
     Unknown,
 }
 
@@ -37,11 +43,11 @@ impl ClockCheck {
             })
             .unzip();
         let majority = raft.voters().majority();
-        judge(now.wall_ms, leads, majority).at_most(reported, majority)
+        compare_clocks(now.wall_ms, leads, majority).at_most(reported, majority)
     }
 
-    /// The age of a report is measured by the own clock, which may have jumped. So an agreed time
-    /// is no later than one that enough other voters have really reported.
+    /// Caps an agreed time at one that a majority has actually reported. This is needed because
+    /// report ages are measured with the local clock, which may have jumped.
     fn at_most(self, mut reported_ms: Vec<i64>, majority: usize) -> Self {
         reported_ms.push(i64::MAX);
         reported_ms.sort_unstable_by(|one, other| other.cmp(one));
@@ -52,13 +58,14 @@ impl ClockCheck {
     }
 }
 
-/// The own time of day without its recent jumps forward.
+/// The local wall clock with recent forward jumps removed.
 ///
-/// A report may be older than such a jump, and its sender's clock may have been corrected since.
-/// The two clocks then seem to agree, although they never did at the same time.
+/// A voter's report may predate such a jump, and the voter's clock may have been corrected since.
+/// The two clocks would then appear to agree although they never did.
 #[derive(Debug, Default)]
 pub(super) struct SteadyClock {
-    /// The least lead of the time of day over the running time, in the last period and this one.
+    /// The minimum of wall-clock time minus monotonic time, for the previous and the current
+    /// period.
     least_leads_ms: [i64; 2],
     period_end: Instant,
 }
@@ -81,7 +88,7 @@ impl SteadyClock {
         }
     }
 
-    /// Makes an agreed time no later than this clock.
+    /// Caps an agreed time at the local time without recent forward jumps.
     pub(super) fn limit(&self, now: Now, check: ClockCheck) -> ClockCheck {
         let [before_ms, least_ms] = self.least_leads_ms;
         let steady_ms =
@@ -93,16 +100,17 @@ impl SteadyClock {
     }
 }
 
-/// Tells the operator of a clock that stops retention.
+/// Rate-limited logging of clock skew that blocks retention.
 #[derive(Debug, Default)]
 pub(super) struct ClockWarning {
-    /// When the next warning is due, while the clock differs.
+    /// When the next warning is due, or `None` if there is no clock skew.
     warn_at: Option<Instant>,
     has_warned: bool,
 }
 
 impl ClockWarning {
-    /// Says when the clock begins and ends to stop retention. `None`: the policy needs no clock.
+    /// Logs when clock skew starts or stops blocking retention. `clock` is `None` if the policy has
+    /// no age limit.
     pub(super) fn update(&mut self, now: Instant, clock: Option<ClockCheck>) {
         let Some(ClockCheck::Differs(ahead_ms)) = clock else {
             self.warn_at = None;
@@ -122,8 +130,9 @@ impl ClockWarning {
     }
 }
 
-/// `leads_ms`: how far the own clock is ahead of each other voter's.
-fn judge(wall_ms: i64, mut leads_ms: Vec<i64>, majority: usize) -> ClockCheck {
+/// Checks whether a majority agrees with the local clock. `leads_ms` holds how far it is ahead of
+/// each other voter's clock.
+fn compare_clocks(wall_ms: i64, mut leads_ms: Vec<i64>, majority: usize) -> ClockCheck {
     leads_ms.push(0);
     leads_ms.sort_unstable();
     let agrees = |lead: &&i64| lead.unsigned_abs() <= TOLERANCE_MS;
@@ -141,7 +150,7 @@ mod tests {
 
     #[test]
     fn leader_uses_a_time_that_it_and_a_majority_have_reached() {
-        let of_three = |leads: &[i64]| judge(100_000, leads.to_vec(), 2);
+        let of_three = |leads: &[i64]| compare_clocks(100_000, leads.to_vec(), 2);
         assert_eq!(of_three(&[3_000, 4_000]), Agreed(97_000));
         assert_eq!(of_three(&[-3_000, -4_000]), Agreed(100_000));
         assert_eq!(of_three(&[10, i64::MAX]), Agreed(99_990));
@@ -149,7 +158,7 @@ mod tests {
         assert_eq!(of_three(&[60_000, 61_000]), Differs(60_000));
         assert_eq!(of_three(&[-60_000]), Differs(-60_000));
         assert_eq!(of_three(&[]), Unknown);
-        assert_eq!(judge(7, Vec::new(), 1), Agreed(7));
+        assert_eq!(compare_clocks(7, Vec::new(), 1), Agreed(7));
     }
 
     #[test]

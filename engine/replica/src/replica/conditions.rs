@@ -1,9 +1,11 @@
-//! Conditional appends. The leader checks them against its whole log, committed or not.
+//! Conditional appends, which the leader checks against its whole log, including uncommitted
+//! records.
 //!
-//! A batch that passes is committed after all that it has seen. A batch that fails leaves a refusal
-//! in the log, and its producer hears of that after the commit. So neither result can rest on
-//! records that are truncated later. Without room for the refusal, its producer waits for the
-//! commit of the whole log, and for a round.
+//! No result may depend on records that are later truncated. A batch that passes is safe, because
+//! it commits after everything that it was checked against. For a batch that fails, the leader
+//! appends a rejection record and responds once that is committed. If there is no space for that
+//! record, the response instead waits for the whole log to be committed and for a leadership
+//! confirmation round.
 
 use super::derived::KeyIndex;
 use super::{ProduceError, Produced, Replica};
@@ -20,7 +22,7 @@ use std::ops::RangeInclusive;
 const MISSPELT: &str = "a header resembles a condition, but is none. Use quorate.if.offset, \
                         .absent, .other, .end or .part, or a name that is less alike";
 
-/// The reason why a checked batch is not appended.
+/// The reason why a validated batch was not appended.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AppendError {
     #[error(transparent)]
@@ -41,12 +43,15 @@ pub(crate) enum AppendError {
 }
 
 impl Replica {
-    /// The newest settings in the log, committed or not.
+    /// Returns the latest condition settings in the log, whether committed or not.
     pub(crate) fn condition_settings(&self) -> ConditionSettings {
         self.derived.replay.state().conditions.unwrap_or_default()
     }
 
-    /// A change of both settings takes two records, and the log may end between them.
+    /// Returns the effective level of condition support.
+    ///
+    /// Key conditions are unavailable with `cleanup.policy=delete`. That combination can occur
+    /// temporarily, because changing both settings takes two records.
     pub(super) fn served_conditions(&self) -> Conditions {
         match self.condition_settings().conditions {
             Conditions::On if self.cleanup_policy().cleanup == Cleanup::Delete => Conditions::End,
@@ -54,7 +59,8 @@ impl Replica {
         }
     }
 
-    /// The text for a client if the log is known to serve less than `needed`.
+    /// Returns an error message for the client if the log is known not to support the `needed`
+    /// conditions.
     pub(crate) fn lacks_conditions(&self, needed: Conditions) -> Option<&'static str> {
         self.derived_state()
             .filter(|_| !self.awaits_first_conditions())?;
@@ -71,8 +77,8 @@ impl Replica {
         }
     }
 
-    /// Has the log store these settings, and `policy` if that is new. Done once the returned offset
-    /// is committed.
+    /// Appends new condition settings, and `policy` if it has changed. The change is complete once
+    /// the returned offset is committed.
     pub(crate) fn change_conditions(
         &mut self,
         now: Now,
@@ -96,11 +102,12 @@ impl Replica {
         settings: ConditionSettings,
     ) -> Result<Offset, VoterChangeError> {
         let placed = self.append_as_leader(now, &settings.batch(now.wall_ms), 1);
-        self.obey_condition_settings();
+        self.apply_condition_settings();
         Ok(placed.map_err(VoterChangeError::NotLeader)?.start)
     }
 
-    /// Appends a checked batch if its conditions hold. `hashed`: its keys, if it is compressed.
+    /// Appends a validated batch if its conditions hold. `hashed` holds the precomputed keys of a
+    /// compressed batch.
     pub(crate) fn append_if_met(
         &mut self,
         now: Now,
@@ -110,7 +117,7 @@ impl Replica {
     ) -> Result<Produced, AppendError> {
         let batch = new.bytes();
         self.check_room(batch)?;
-        self.finish_founding(now);
+        self.finish_bootstrap(now);
         let base = self.raft.log_end_offset();
         if let Some(keys) = hashed {
             self.check_conditions(keys, info.count)?;
@@ -132,7 +139,8 @@ impl Replica {
         Ok(produced.inspect_err(|_| self.derived.keys.on_truncate(base))?)
     }
 
-    /// Checks the next batch, which has `count` records. If it passes, the index has it.
+    /// Checks the conditions of a batch of `count` records that is about to be appended. On
+    /// success, also adds its keys to the key index if that is up to date.
     fn check_conditions(&mut self, keys: &BatchKeys, count: i32) -> Result<(), AppendError> {
         if let Some(record) = keys.misspelt {
             self.derived_state().ok_or(AppendError::NotReady)?;
@@ -162,7 +170,7 @@ impl Replica {
             self.condition_settings().keys_max,
         );
         let data_end = self.derived.replay.state().data_end.min(base);
-        // The offsets in the gap of a restore belong to records that are lost.
+        // Offsets in the gap after a restore belong to lost records, so they must not match.
         let restored = self.snapshot().filter(|_| self.raft.history().origin != 0);
         let known_from = restored.map_or(data_end, |info| info.tombstones_from.max(data_end));
         check_places(keys, data_end, known_from..=base).map_err(AppendError::Failed)?;
@@ -179,8 +187,10 @@ impl Replica {
         Ok(())
     }
 
-    /// Appends a refusal. `None` if only the memory of this leader keeps it. The refusal of a
-    /// condition is stored on a full disk too: it takes the room that its batch had.
+    /// Appends a record of a rejected batch and returns its offset, or `None` if it is not logged.
+    ///
+    /// A failed condition is logged even on a full disk, because its batch had already passed the
+    /// space check.
     pub(crate) fn log_refusal(
         &mut self,
         now: Now,
@@ -189,7 +199,7 @@ impl Replica {
         let is_kept = || {
             refusal.producer_id >= 0
                 && self.served_conditions() != Conditions::Off
-                && !self.lacks_room()
+                && !self.lacks_disk_space()
                 && self.used_up_quota().is_none()
         };
         if refusal.failed.is_none() && !is_kept() || !self.has_room_for_refusals() {
@@ -200,7 +210,8 @@ impl Replica {
     }
 }
 
-/// Checks the conditions on the end and on parts. `ends` are as good as `data_end`.
+/// Checks the `quorate.if.end` and `quorate.if.part` conditions. An expected end matches if it
+/// equals `data_end` or lies in `ends`.
 fn check_places(
     keys: &BatchKeys,
     data_end: Offset,
@@ -227,8 +238,8 @@ fn check_places(
     open.map_or(Ok(()), |(_, failed)| Err(failed))
 }
 
-/// Checks the conditions on keys, and puts the batch into `index` if they hold. Each record sees
-/// those before it, because libraries merge unrelated sends.
+/// Checks a batch's key conditions, and adds it to `index` if they hold. Each record sees the
+/// earlier records of the batch, because client libraries merge unrelated sends.
 fn check_keys(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondition> {
     let (base, mut changes) = (index.end(), &keys.changes[..]);
     for &(record, condition) in &keys.conditions {

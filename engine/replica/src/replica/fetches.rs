@@ -9,7 +9,7 @@ use quorate_raft::{
 };
 
 impl Replica {
-    /// Attaches records to a Fetch response: from memory, else by a read of the disk.
+    /// Sends a Fetch response with records from memory, or starts a disk read for them.
     pub(super) fn respond_fetch(
         &mut self,
         now: Instant,
@@ -36,7 +36,7 @@ impl Replica {
                             response,
                             tell_end,
                         });
-                        self.read_in_turn(now, id, DiskRead::Log(plan));
+                        self.start_paced_read(now, id, DiskRead::Log(plan));
                         return;
                     }
                 }
@@ -71,7 +71,8 @@ impl Replica {
         self.emit(Work::Respond(token, response, parts));
     }
 
-    /// A session goes on where the records of a response end.
+    /// Tells the follower and the Raft core where a response's records end, so that a fetch session
+    /// continues from there.
     pub(super) fn tell_end(
         &mut self,
         token: RequestToken,

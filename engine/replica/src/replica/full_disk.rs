@@ -1,60 +1,61 @@
-//! A disk without room: what clients and other replicas notice of it.
+//! Handles a full disk.
 //!
-//! The log writer finds out, mostly when it prepares the next segment, and says so long before the
-//! active one is full. From then on clients' appends are refused, for them to try elsewhere; the
-//! core hands the leadership over; and an election for which there is no room is saved again until
-//! there is, so that a vote comes late instead of never.
+//! The log writer usually detects this while preallocating the next segment, long before the active
+//! one fills up. From then on, client appends get a retriable error and the Raft core tries to
+//! transfer leadership. Writes of the election state are retried until they succeed, so a vote is
+//! delayed but not lost.
 
 use super::Replica;
 use crate::now::Now;
 use crate::work::Work;
 use quorate_raft::{ElectionSeq, ElectionState, Instant};
 
-/// Time between two tries of what found no room.
+/// Retry interval for a write that failed because the disk was full.
 pub const FULL_DISK_RETRY_MS: u64 = 1000;
 
-/// The election that was last to be saved.
+/// The most recent request to persist the election state, kept for retries.
 #[derive(Debug, Default)]
 pub(super) struct LastElection {
     asked: Option<(ElectionSeq, ElectionState)>,
-    /// There was no room for it: when to try again.
+    /// When to retry the write after it failed on a full disk.
     again_at: Option<Instant>,
 }
 
 impl Replica {
-    /// See [`quorate_raft::Raft::set_may_lead`].
+    /// Sets whether this replica may be the leader. See [`quorate_raft::Raft::set_may_lead`].
     #[doc(hidden)]
     pub fn set_may_lead(&mut self, now: Now, may_lead: bool) {
         self.raft.set_may_lead(may_lead);
         self.raft.on_tick(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// Whether there is no room for the log to go on.
+    /// Returns whether the disk lacks space for more records or for the next snapshot.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         self.raft.is_disk_full()
     }
 
-    /// Whether this disk is full, or those of too many other voters.
-    pub(super) fn lacks_room(&self) -> bool {
+    /// Returns whether the local disk is full, or too many other voters have full disks to commit.
+    pub(super) fn lacks_disk_space(&self) -> bool {
         self.raft.is_disk_full() || self.raft.is_majority_full()
     }
 
     pub(super) fn on_disk_room(&mut self, now: Now, has_room: bool) {
         self.space.is_log_full = !has_room;
-        self.tell_core_of_room(now);
+        self.report_disk_space(now);
     }
 
-    /// The disk is also full if it has no room for the next snapshot (`space.rs`).
-    pub(super) fn tell_core_of_room(&mut self, now: Now) {
+    /// Notifies the Raft core if the disk has become full or has recovered. Lack of space for the
+    /// next snapshot also counts as full.
+    pub(super) fn report_disk_space(&mut self, now: Now) {
         let has_room = !self.space.is_full();
         if has_room != self.raft.is_disk_full() {
             return;
         }
         self.raft
             .on_disk_room(now.instant, has_room, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
     pub(super) fn persist_election(&mut self, seq: ElectionSeq, election: ElectionState) {
@@ -65,8 +66,8 @@ impl Replica {
         self.emit(Work::PersistElection(seq, election));
     }
 
-    /// There was no room for election `seq`. It is saved again in a while, unless a newer one is to
-    /// be saved by then: that one counts for both.
+    /// Schedules a retry for election state `seq` after the disk was full, unless a newer state
+    /// supersedes it.
     pub fn on_election_found_no_room(&mut self, now: Now, seq: ElectionSeq) {
         let last = &mut self.last_election;
         if last.asked.is_some_and(|(asked, _)| asked == seq) {

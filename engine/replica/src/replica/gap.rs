@@ -1,4 +1,5 @@
-//! Copies the snapshot of a backup to the end of the gap that the voters have agreed on.
+//! Completes a restore by copying the backup's snapshot to the end of the offset gap that the
+//! voters agreed on. The gap keeps the offsets of lost records from being reused.
 
 use super::{Replica, voters_record};
 use crate::now::Now;
@@ -7,7 +8,8 @@ use crate::work::snapshot_tasks::{FileWork, Piece, SnapshotTask, WholeSnapshot};
 use quorate_raft::{Instant, OffsetAndEpoch};
 
 impl Replica {
-    /// The end of the copy that is still to be begun.
+    /// Returns the offset and epoch to which the restored snapshot must be copied, if that copy can
+    /// start.
     fn wanted_copy(&self) -> Option<OffsetAndEpoch> {
         let is_idle = !self.snapshots.is_making() && !self.snapshots.stored().is_empty();
         self.raft.agreed_start().filter(|_| is_idle)
@@ -17,7 +19,7 @@ impl Replica {
         self.wanted_copy().map(|_| self.next_snapshot_try())
     }
 
-    pub(super) fn care_for_gap(&mut self, now: Now) {
+    pub(super) fn advance_gap_copy(&mut self, now: Now) {
         let is_due = self.next_snapshot_try() <= now.instant;
         let Some(to) = self.wanted_copy().filter(|_| is_due) else {
             return;
@@ -43,6 +45,6 @@ impl Replica {
         self.start_with_snapshot(whole);
         self.raft
             .on_gap_copied(now.instant, id, voters, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 }

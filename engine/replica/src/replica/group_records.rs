@@ -1,7 +1,7 @@
-//! Appends the records of consumer groups: their offsets and their members.
+//! Appends the offset and membership records of consumer groups.
 //!
-//! They count toward no limit for data. They may take as many bytes again as `log.max.bytes`.
-//! Refusals share the first half of that room.
+//! These records do not count toward the data quota. They have a separate quota, which is as large
+//! as `log.max.bytes`. Records of rejected batches may use the first half of it.
 
 use super::Replica;
 use crate::now::Now;
@@ -9,37 +9,37 @@ use quorate_format::{CommittedOffset, group_members_batch, group_offset_batch};
 use quorate_raft::{ErrorCode, Offset, Role};
 use quorate_storage::{GroupMembers, GroupOffsets};
 
-/// Records of groups may take this much of the log, however small `log.max.bytes` is.
+/// Minimum quota for consumer group records, however small `log.max.bytes` is.
 const LOG_BYTES_MIN: u64 = 1 << 20;
 
-/// What consumer groups have stored, for monitoring.
+/// Consumer group offsets and storage usage, for monitoring.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct GroupReport {
-    /// Their committed offsets.
+    /// The committed offset of each group.
     pub offsets: GroupOffsets,
-    /// The space that their stored members take.
+    /// The size of the stored group memberships, in bytes.
     pub members_bytes: usize,
-    /// Their records in the log.
+    /// The size of all consumer group records in the log, in bytes.
     pub log_bytes: u64,
-    /// The bound for those, if there is one.
+    /// The quota for consumer group records, if there is one.
     pub log_bytes_max: Option<u64>,
-    /// The earliest and the latest offset, if this node leads.
+    /// The log's earliest and latest offsets. Reported only by the leader.
     pub range: Option<(Offset, Offset)>,
 }
 
 impl Replica {
-    /// Appends the record that sets or deletes the offset of `group`.
+    /// Appends a record that sets the offset of `group`, or deletes it if `offset` is `None`.
     ///
     /// # Errors
-    /// The error for the client. Nothing was appended.
+    /// Returns the error code to send to the client. Nothing is appended in that case.
     pub fn append_group_offset(
         &mut self,
         now: Now,
         group: &str,
         offset: Option<&CommittedOffset>,
     ) -> Result<(), ErrorCode> {
-        if self.lacks_room() {
+        if self.lacks_disk_space() {
             return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }
         if offset.is_some() && self.are_group_records_full() {
@@ -48,11 +48,13 @@ impl Replica {
         self.append_for_group(now, &group_offset_batch(group, offset, now.wall_ms))
     }
 
-    /// Stores the members of `group`, unless the log has the same ones. Returns whether there is
-    /// room for them. If not, it stores none, so that no later leader takes earlier ones.
+    /// Appends the membership of `group` if it has changed. Returns whether it could be stored.
+    ///
+    /// If it exceeds a quota, an empty membership is stored instead, so that the next leader does
+    /// not load a stale one.
     ///
     /// # Errors
-    /// This leader appends nothing now, as while it hands over.
+    /// Fails if this leader cannot append now, for example during a leadership transfer.
     pub(crate) fn store_group_members(
         &mut self,
         now: Now,
@@ -64,8 +66,9 @@ impl Replica {
         if is_stored {
             return Ok(true);
         }
-        // Another voter takes over from a full disk. Without one, groups must go on reading.
-        if self.lacks_room() {
+        // With a full disk, another voter takes over. If there is none, groups must still be able
+        // to consume.
+        if self.lacks_disk_space() {
             let is_alone = self.raft.voters().voters().len() == 1;
             return is_alone.then_some(false).ok_or(ErrorCode::NOT_COORDINATOR);
         }
@@ -85,13 +88,12 @@ impl Replica {
         Ok(())
     }
 
-    /// The high watermark at which all records of groups that this leader has appended are
-    /// committed.
+    /// Returns the high watermark needed to commit all group records that this leader has appended.
     pub(crate) fn group_records_end(&self) -> Offset {
         self.group_records_end
     }
 
-    /// Bytes of the records of groups from `start` on. It may say a little less.
+    /// Returns the size of the consumer group records from `start` on. May slightly underestimate.
     pub(super) fn group_bytes_from(&self, start: Offset) -> u64 {
         self.derived.replay.state().group_bytes_from(start)
     }
@@ -110,7 +112,7 @@ impl Replica {
         max.is_none_or(|max| self.group_bytes_from(self.counted_from()) < max / 2)
     }
 
-    /// What consumer groups have stored.
+    /// Returns consumer group offsets and storage usage, for monitoring.
     #[doc(hidden)]
     #[must_use]
     pub fn group_report(&self) -> GroupReport {

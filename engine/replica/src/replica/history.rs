@@ -1,4 +1,4 @@
-//! The calls by which a driver passes stamps to the core, and stores the history for it.
+//! Driver entry points for the history checks, which keep the logs of different quorums apart.
 
 use super::Replica;
 use crate::now::Now;
@@ -6,7 +6,8 @@ use quorate_raft::{HistoryWrite, Introduction, Request, RequestToken, Stamp};
 
 #[doc(hidden)]
 impl Replica {
-    /// A peer's request came in with `stamp`, from a process that may have introduced itself.
+    /// Handles a peer's request. `sender` identifies the peer process and `stamp` its log history,
+    /// if it supplied them.
     pub fn on_stamped_request(
         &mut self,
         now: Now,
@@ -19,17 +20,18 @@ impl Replica {
         let outputs = &mut self.outputs;
         self.raft
             .on_stamped_request(now.instant, token, sender, stamp, request, outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// Voters of another cluster count this node among them.
+    /// Tells the Raft core to defer to an existing cluster whose voters list this node as a member.
     pub fn yield_to_older_quorum(&mut self, now: Now) {
         self.raft
             .yield_to_quorum_of(now.instant, 0, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// The write of the history that is due. Ask after each turn, and report its end to
+    /// Returns the pending write of the history file, if any. Call this after each iteration, and
+    /// report the result to
     /// [`Member::on_history_written`](crate::member::Member::on_history_written).
     pub fn next_history_write(&mut self, now: Now) -> Option<HistoryWrite> {
         self.raft.next_history_write(now.instant)

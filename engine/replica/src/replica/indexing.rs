@@ -1,4 +1,4 @@
-//! Gives the index of the keys the batches that it lacks, and looks keys up.
+//! Feeds the key index from the snapshot and the log, and looks up keys.
 
 use super::derived::{KeyIndex, STEP_BYTES};
 use super::{PendingRead, Replica};
@@ -10,22 +10,22 @@ use quorate_format::{BatchError, BatchHeader, Conditions};
 use quorate_raft::Offset;
 use quorate_storage::SnapshotRead;
 
-/// A key after all records before `end`.
+/// The state of a key as of log offset `end`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyState {
-    /// Its newest record; `None` if it is absent.
+    /// The offset of the key's latest record, or `None` if the key does not exist.
     pub offset: Option<Offset>,
     pub end: Offset,
 }
 
-/// The index of the keys, for monitoring.
+/// Key index statistics, for monitoring.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeyReport {
     pub count: usize,
     pub max: i64,
     pub bytes: usize,
-    /// Offsets of the log that the index has not read yet.
+    /// The number of log offsets that are not indexed yet.
     pub lag: i64,
 }
 
@@ -40,13 +40,14 @@ impl Replica {
         }
     }
 
-    /// The index, if it has the whole log.
+    /// Returns the key index if it is up to date with the log.
     pub(super) fn current_keys(&self) -> Option<&KeyIndex> {
         let index = self.derived.keys.index.as_ref();
         index.filter(|index| index.end() == self.raft.log_end_offset())
     }
 
-    /// The state of a key at the end of the log, with the lowest `end` that is known to serve.
+    /// Looks up a key's latest state. The result's `end` is the high watermark if that state is
+    /// known to be committed, and the log end offset otherwise.
     pub(crate) fn key_state(&self, key: Option<KeyHash>) -> Option<KeyState> {
         let (index, committed) = (self.current_keys()?, self.raft.high_watermark()?);
         self.derived_state()?;
@@ -59,8 +60,8 @@ impl Replica {
         Some(KeyState { offset, end })
     }
 
-    /// The offset at which a list goes on from `from`. Each record before it has no key, or is a
-    /// value that a committed record replaces.
+    /// Returns the offset at or after `from` where a key listing should continue. Only keyless
+    /// records and values overwritten by committed records are skipped.
     pub(crate) fn skip_replaced(&self, from: Offset) -> Offset {
         match (&self.derived.keys.index, self.raft.high_watermark()) {
             (Some(index), Some(committed)) if from >= self.earliest_offset() => {
@@ -70,7 +71,7 @@ impl Replica {
         }
     }
 
-    /// `None` if the log serves no conditions on keys.
+    /// Returns key index statistics, or `None` if key conditions are disabled.
     #[doc(hidden)]
     #[must_use]
     pub fn key_report(&self) -> Option<KeyReport> {
@@ -96,8 +97,9 @@ impl Replica {
         self.derived.keys.on_hashed(id, header, keys);
     }
 
-    /// Tells the core the log version, and begins or drops the index, as the settings say.
-    pub(super) fn obey_condition_settings(&mut self) {
+    /// Passes the log version to the Raft core, and creates or drops the key index to match the
+    /// condition settings.
+    pub(super) fn apply_condition_settings(&mut self) {
         let Some(state) = self.derived.replay.current() else {
             return;
         };
@@ -105,16 +107,16 @@ impl Replica {
         if self.served_conditions() != Conditions::On {
             return self.derived.keys.clear();
         }
-        // The end of an earlier `cleanup.policy=delete` may still remove records.
+        // Retention left over from an earlier `cleanup.policy=delete` may still remove records.
         let (earliest, keys) = (self.earliest_offset(), &mut self.derived.keys);
         if keys.index.is_none() || keys.start != earliest {
             keys.begin(earliest);
         }
     }
 
-    /// Lets the index follow the log by one step.
+    /// Advances the key index by one step, starting a disk read if needed.
     pub(super) fn follow_keys(&mut self, now: Now) {
-        self.obey_condition_settings();
+        self.apply_condition_settings();
         let keys = &mut self.derived.keys;
         let Some(index) = &mut keys.index else { return };
         index.forget_undo(self.raft.high_watermark().unwrap_or_default());

@@ -1,5 +1,9 @@
-//! Snapshots on their way between replicas: pieces that a leader sends, and pieces that a follower
-//! stores.
+//! Transfers snapshots between replicas.
+//!
+//! The leader serves FetchSnapshot requests in rate-limited chunks, and pins the snapshot while it
+//! is being read. The follower passes each chunk to a worker thread for storage. Once the file is
+//! complete, the follower checks its cluster id and voters, and the Raft core decides whether it
+//! replaces the log.
 
 use super::catch_up::DiskRead;
 use super::snapshots::PRESENT_MS;
@@ -13,22 +17,24 @@ use quorate_raft::{
 };
 use quorate_storage::{Download, DownloadError, LogCommand, ReadError, SnapshotRead};
 
-/// A replica that has loaded a snapshot goes on from its end within this time.
+/// How long a snapshot stays pinned after its last chunk, so that the follower can resume fetching
+/// from its end.
 const LOADED_MS: u64 = 3_000;
 
-/// The snapshot that this replica sends, and the one that it loads.
+/// The state of outgoing and incoming snapshot transfers.
 #[derive(Debug, Default)]
 pub(super) struct Loading {
-    /// The snapshots that were sent lately, and until when each of them and the log behind it stay.
+    /// Recently served snapshots, each with the time until which it and the following log are
+    /// retained.
     served: Vec<(OffsetAndEpoch, Instant)>,
-    /// The bytes of the response that is being handled.
+    /// The chunk from the FetchSnapshot response that is being processed.
     piece: Bytes,
     download: Option<Download>,
-    /// Counts the pieces, so that only the result of the newest one counts.
+    /// The sequence number of the latest chunk, used to ignore stale write results.
     pieces: u64,
-    /// An unfinished download may be on the disk.
+    /// Whether a partial download may exist on disk.
     has_file: bool,
-    /// The snapshot that was loaded last, until it has replaced the log.
+    /// The most recently completed snapshot, held until it replaces the log.
     loaded: Option<WholeSnapshot>,
 }
 
@@ -37,7 +43,7 @@ impl Loading {
         self.piece = piece;
     }
 
-    /// This snapshot is about to replace the log.
+    /// Holds a complete snapshot that is about to replace the log.
     pub(super) fn on_whole(&mut self, whole: WholeSnapshot) {
         self.loaded = Some(whole);
     }
@@ -46,7 +52,7 @@ impl Loading {
         self.has_file
     }
 
-    /// A backup reads this snapshot.
+    /// Pins a snapshot for a while because a backup is reading it.
     pub(super) fn keep(&mut self, now: Now, id: OffsetAndEpoch) {
         self.keep_for(now, id, PRESENT_MS);
     }
@@ -57,7 +63,7 @@ impl Loading {
         self.served.push((id, now.instant.plus_ms(ms)));
     }
 
-    /// The snapshots that other replicas load now.
+    /// Returns the snapshots that are pinned by other replicas or backups.
     pub(super) fn served(&self, now: Now) -> impl Iterator<Item = OffsetAndEpoch> {
         let current = self
             .served
@@ -68,7 +74,7 @@ impl Loading {
 }
 
 impl Replica {
-    /// Removes the file of a download that the core has given up.
+    /// Removes the partial file of a download that the Raft core has abandoned.
     pub(super) fn remove_abandoned_download(&mut self) {
         if self.loading.has_file && self.raft.loading_snapshot().is_none() {
             self.loading.has_file = false;
@@ -78,7 +84,7 @@ impl Replica {
         }
     }
 
-    /// Reads a piece for a replica that loads a snapshot.
+    /// Starts reading a snapshot chunk to answer a FetchSnapshot request.
     pub(super) fn respond_snapshot(
         &mut self,
         now: Now,
@@ -100,7 +106,7 @@ impl Replica {
         self.loading.keep_for(now, info.id, until_ms);
         let read = SnapshotRead::part(self.index.dir(), info, position, bytes_max);
         let id = self.note_read(PendingRead::Piece { token, response });
-        self.read_in_turn(now.instant, id, DiskRead::Snapshot(read));
+        self.start_paced_read(now.instant, id, DiskRead::Snapshot(read));
     }
 
     pub(super) fn on_piece_read(
@@ -139,7 +145,7 @@ impl Replica {
         ));
     }
 
-    /// Has the piece stored that has just come.
+    /// Emits a task that writes the snapshot chunk just received.
     pub(super) fn store_piece(&mut self, id: OffsetAndEpoch, position: u64, size: u64) {
         let begun = self.loading.download.take();
         let download = match begun.filter(|one| one.id() == id && one.stored() == position) {
@@ -156,7 +162,7 @@ impl Replica {
         }
         self.loading.pieces += 1;
         self.loading.has_file = true;
-        self.space.on_room_taken();
+        self.space.on_reservation_used();
         let store = Store {
             number: self.loading.pieces,
             download,
@@ -176,7 +182,7 @@ impl Replica {
         download: Download,
         result: Result<Option<Box<WholeSnapshot>>, DownloadError>,
     ) {
-        // Another leader has begun to send one meanwhile.
+        // Another leader has started to send a snapshot in the meantime.
         if number != self.loading.pieces {
             return;
         }
@@ -198,7 +204,7 @@ impl Replica {
                 self.raft.on_snapshot_refused(at, id, &mut self.outputs);
             }
         }
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
     fn on_snapshot_whole(&mut self, now: Now, whole: WholeSnapshot) {
@@ -234,7 +240,7 @@ impl Replica {
             .on_snapshot_loaded(now.instant, id, voters.flatten(), out);
     }
 
-    /// The core goes on behind a snapshot that is on the disk.
+    /// Discards the log and restarts it at the end of the snapshot that was just stored.
     pub(super) fn replace_log(
         &mut self,
         now: Now,
@@ -249,7 +255,7 @@ impl Replica {
         self.derived
             .on_replace(now, at.offset, producers, info.voters.as_ref());
         self.snapshots.on_replace(at.offset);
-        self.tell_core_of_snapshots();
+        self.report_snapshots();
 
         self.emit(Work::Log(LogCommand::Replace {
             at,

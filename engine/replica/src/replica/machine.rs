@@ -1,5 +1,5 @@
-//! A replica serves a state machine: it appends its records, lends it committed batches,
-//! and makes snapshots of its state. The package `quorate-state` decides when.
+//! The replica's interface for an embedded state machine: appending proposals, reading committed
+//! batches and saving snapshots. The `quorate-state` crate drives it.
 
 use super::reads::PendingRead;
 use super::{CommittedRead, ProduceError, ReadId, Replica};
@@ -12,7 +12,7 @@ use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_storage::{ReadError, SnapshotPlan, SnapshotRead, StateSave, StorageError};
 use std::sync::Arc;
 
-/// The state machine of a node, as its operator sees it.
+/// The status of a node's state machine, for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct MachineReport {
@@ -20,34 +20,35 @@ pub struct MachineReport {
     pub version: u16,
     pub lowest_version: u16,
     pub applied: Offset,
-    /// The state has applied all that was committed at the node's start.
+    /// Whether the state machine has applied everything that was committed when the node started.
     pub has_caught_up: bool,
-    /// The last offset at which a majority of the voters had the hash of this node.
+    /// The last offset at which this node's state hash matched a majority of the voters.
     pub checked: Offset,
-    /// The last offset at which hashes differed, while the alarm lasts.
+    /// The last offset at which state hashes differed, if the divergence alarm is active.
     pub differs_at: Option<Offset>,
 }
 
 #[derive(Default)]
 pub(crate) struct Machine {
-    /// `None`: the node has no state machine.
+    /// The state machine's filter for produced records, or `None` if there is no state machine.
     pub(crate) admits: Option<Admits>,
     report: Option<MachineReport>,
-    /// The state and backups still need the log from here on.
+    /// The lowest log offset that the state machine or a backup still needs.
     pub(super) needed_from: Option<Offset>,
-    /// The newest view of the state that waits for its snapshot.
+    /// The latest captured state that is waiting to be written as a snapshot.
     save: Option<Arc<StateSave>>,
     pub(super) reads: Vec<(ReadId, Result<Bytes, ErrorCode>)>,
 }
 
 #[doc(hidden)]
 impl Replica {
-    /// The node has a state machine. Producers may append only the records that it `admits`.
+    /// Registers a state machine. From then on, producers may append only records that `admits`
+    /// accepts.
     pub fn attach_machine(&mut self, admits: Admits) {
         self.machine.admits = Some(admits);
     }
 
-    /// The state machine that the log names, committed or not.
+    /// Returns the latest state machine descriptor in the log, whether committed or not.
     #[must_use]
     pub fn logged_machine(&self) -> Option<&LoggedMachine> {
         self.derived.replay.state().machine.as_ref()
@@ -58,30 +59,30 @@ impl Replica {
         self.machine.report
     }
 
-    /// Takes the news of the state machine, which needs the log from `needed_from` on.
+    /// Records the state machine's status and the lowest log offset that it still needs.
     pub fn know_machine(&mut self, report: MachineReport, needed_from: Offset) {
         (self.machine.report, self.machine.needed_from) = (Some(report), Some(needed_from));
     }
 
-    /// Appends a control batch of one record, if this replica takes appends.
+    /// Appends a single-record control batch. Returns `false` if this replica cannot append.
     pub fn append_for_machine(&mut self, now: Now, batch: &[u8]) -> bool {
         let is_appended = !self.space.is_log_full && self.append_as_leader(now, batch, 1).is_ok();
-        self.obey_condition_settings();
+        self.apply_condition_settings();
         is_appended
     }
 
-    /// Hands the leadership to a voter whose state keeps up.
+    /// Transfers leadership to `successor` because the local state machine cannot keep up.
     pub fn hand_over_for_state(&mut self, now: Now, successor: NodeId) {
         let (raft, outputs) = (&mut self.raft, &mut self.outputs);
         raft.hand_over_for_state(now.instant, successor, outputs);
         self.is_routine = false;
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// Appends a checked proposal of `count` records.
+    /// Appends a validated proposal of `count` records.
     ///
     /// # Errors
-    /// If this replica takes no appends, or has no room.
+    /// Fails if this replica does not accept appends, or if disk space or the quota is exhausted.
     pub fn append_proposal(
         &mut self,
         now: Now,
@@ -95,8 +96,8 @@ impl Replica {
         Ok(())
     }
 
-    /// The batches of the log from `from` to `below`, which must be committed. The result of a
-    /// pending read comes from [`Self::next_lent`].
+    /// Reads the batches from `from` up to `below`, which must be committed. [`Self::next_lent`]
+    /// returns the result of a pending read.
     pub fn lend_log(&mut self, from: Offset, bytes_max: usize, below: Offset) -> CommittedRead {
         if let Some(batches) = self.tail.lend(from, bytes_max, below) {
             return CommittedRead::Records(batches);
@@ -114,7 +115,8 @@ impl Replica {
         }
     }
 
-    /// The same for the bytes after the header of the snapshot that ends at `end`.
+    /// Starts reading raw bytes from the snapshot that ends at offset `end`. `position` is relative
+    /// to the end of its header.
     pub fn lend_snapshot(
         &mut self,
         now: Now,
@@ -139,13 +141,13 @@ impl Replica {
         self.machine.reads.pop()
     }
 
-    /// The state could not read a snapshot. Damage is repaired.
+    /// Reports that the state machine could not read a snapshot, which triggers a check and repair.
     pub fn on_state_unreadable(&mut self, error: StorageError) {
         self.is_routine = false;
         self.on_snapshot_unreadable(ReadError::Storage(error));
     }
 
-    /// The bytes of the log from `offset` on.
+    /// Returns the size of the flushed log from `offset` on, in bytes.
     #[must_use]
     pub fn bytes_after(&self, offset: Offset) -> u64 {
         match offset < self.index.flushed_end() {
@@ -154,13 +156,13 @@ impl Replica {
         }
     }
 
-    /// The bytes of new log after which a snapshot is due.
+    /// Returns how many bytes the log must grow before the next snapshot is due.
     #[must_use]
     pub fn snapshot_interval(&self) -> u64 {
         self.snapshots.interval()
     }
 
-    /// Whether a repair, a failure or a lack of space asks for a snapshot of the state now.
+    /// Returns whether a state snapshot is needed now, for a repair, a retry or to free disk space.
     #[must_use]
     pub fn needs_saved_state(&self) -> bool {
         let has_need = self.is_snapshot_damaged()
@@ -171,7 +173,8 @@ impl Replica {
         has_need && self.saves_state() && self.machine.save.is_none() && !self.snapshots.is_making()
     }
 
-    /// Has a view of the state hashed, and written as a snapshot. It replaces one that still waits.
+    /// Queues a captured state to be hashed and written as a snapshot, replacing any that is still
+    /// queued.
     pub fn save_state(&mut self, now: Now, save: Arc<StateSave>) {
         self.machine.save = Some(save);
         self.snapshots.check_soon(now);
@@ -180,7 +183,7 @@ impl Replica {
 }
 
 impl Replica {
-    /// Whether only a snapshot with the state may replace records. The policy has no say then.
+    /// Returns whether the log is trimmed by state machine snapshots instead of the cleanup policy.
     pub(super) fn saves_state(&self) -> bool {
         match self.logged_machine() {
             Some(machine) => !machine.is_compacted,
@@ -188,7 +191,7 @@ impl Replica {
         }
     }
 
-    /// The snapshot of the view that waits. It gets its name only when the log is flushed that far.
+    /// Plans the snapshot of the queued state, once the log is flushed up to that state's offset.
     pub(super) fn plan_state(&mut self, now: Now) -> Option<SnapshotPlan> {
         let save = self
             .machine

@@ -1,4 +1,4 @@
-//! Turns the core's outputs into work that carries bytes.
+//! Converts the Raft core's outputs into work for the driver, attaching record data where needed.
 
 use super::Replica;
 use crate::now::Now;
@@ -10,16 +10,17 @@ use quorate_raft::{Epoch, NodeId, Offset, Output};
 use quorate_storage::{LogCommand, StampedBatch};
 
 impl Replica {
-    /// Turns the core's outputs into work, in order.
+    /// Converts the Raft core's pending outputs into work for the driver, in order.
     #[inline]
-    pub(super) fn carry_out(&mut self, now: Now) {
+    pub(super) fn process_outputs(&mut self, now: Now) {
         if !self.outputs.is_empty() {
-            self.carry_out_with(now, None);
+            self.process_outputs_with(now, None);
         }
     }
 
-    /// The same. A new record of the voters gets `policy`, if there is one.
-    pub(super) fn carry_out_with(&mut self, now: Now, policy: Option<CleanupPolicy>) {
+    /// Converts the Raft core's pending outputs into work, writing `policy` into any new voter set
+    /// record.
+    pub(super) fn process_outputs_with(&mut self, now: Now, policy: Option<CleanupPolicy>) {
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             match output {
@@ -55,14 +56,14 @@ impl Replica {
                     self.derived.replay.on_commit(high_watermark);
                     self.emit(Work::Committed(high_watermark));
                 }
-                rare => self.carry_out_rare(now, rare, policy),
+                rare => self.process_rare_output(now, rare, policy),
             }
         }
         self.outputs = outputs;
     }
 
     #[inline(never)]
-    fn carry_out_rare(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
+    fn process_rare_output(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
         self.is_routine = false;
         match output {
             Output::Send { .. }

@@ -1,6 +1,6 @@
-//! Appends of producers: each batch once, however often it is sent.
+//! Appends produced batches, and deduplicates the retries of idempotent producers.
 //!
-//! While the derived state is behind the log, a leader asks idempotent producers to send again.
+//! While the derived state is being rebuilt, idempotent producers get a retriable error.
 
 use super::Replica;
 use crate::now::Now;
@@ -10,32 +10,34 @@ use quorate_storage::tail::NewBatch;
 use quorate_storage::{ProducerBatch, SequenceCheck, SequenceError, StampedBatch};
 use std::ops::Range;
 
-/// What became of a producer's batch.
+/// The outcome of successfully producing a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Produced {
-    /// It was appended. Committed once the high watermark is at its end.
+    /// The batch was appended. It is committed once the high watermark reaches `end_offset`.
     Appended {
-        /// Offset of its first record.
+        /// The offset of the batch's first record.
         base_offset: Offset,
-        /// Behind its last record.
+        /// The offset after the batch's last record.
         end_offset: Offset,
     },
-    /// It was there already. Committed once the high watermark is at its end.
+    /// The batch is already in the log. It is committed once the high watermark reaches
+    /// `end_offset`.
     Duplicate {
-        /// Offset of its first record.
+        /// The offset of the original batch's first record.
         base_offset: Offset,
-        /// Behind its last record.
+        /// The offset after the original batch's last record.
         end_offset: Offset,
     },
-    /// It was there already, somewhere below `below`; committed once the high watermark is there.
+    /// The batch is an old duplicate whose exact offsets are no longer known. It is committed once
+    /// the high watermark reaches `below`.
     Older {
-        /// Exclusive.
+        /// An exclusive upper bound on the original batch's offsets.
         below: Offset,
     },
 }
 
 impl Produced {
-    /// The high watermark at which the batch is committed.
+    /// Returns the high watermark at which the batch is committed.
     pub(crate) fn end(self) -> Offset {
         match self {
             Self::Appended { end_offset, .. } | Self::Duplicate { end_offset, .. } => end_offset,
@@ -44,41 +46,41 @@ impl Produced {
     }
 }
 
-/// Why a producer's batch was not appended.
+/// The reason why a produced batch was not appended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
-    /// This replica does not lead.
+    /// This replica is not the leader.
     #[error("this node is not the leader")]
     NotLeader(LeaderInfo),
-    /// The states of idempotent producers are being made anew.
+    /// The state of idempotent producers is being rebuilt.
     #[error("this leader is still reading the state of the producers. Send the batch again")]
     NotReady,
-    /// The log has the size that it may have.
+    /// The log has reached `log.max.bytes`.
     #[error("the log has reached log.max.bytes ({max} bytes)")]
     QuotaUsedUp {
-        /// Bytes.
+        /// The quota in bytes.
         max: u64,
     },
-    /// There is no room for it.
+    /// The local disk is full, or too many other voters have full disks.
     #[error("the disk of this node is full, or those of too many other voters")]
     DiskFull,
-    /// The batch does not follow its producer's last one.
+    /// The batch's sequence number or producer epoch is invalid.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
 }
 
 impl ProduceError {
-    /// What the producer is told.
+    /// Returns the Kafka error code to send to the producer.
     #[must_use]
     pub fn error_code(&self) -> ErrorCode {
         match self {
             Self::NotLeader(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-            // Any error that makes clients send again, in order and without looking for
-            // another leader.
+            // This code makes clients retry in order, without looking for another leader.
             Self::NotReady => ErrorCode::NOT_ENOUGH_REPLICAS,
-            // Clients tell their users, and do not send again.
+            // Clients report this code to the user and do not retry.
             Self::QuotaUsedUp { .. } => ErrorCode::POLICY_VIOLATION,
-            // Clients look for the leader again, who is soon another, and send again.
+            // Clients refresh their metadata and retry, by which time the leader has probably
+            // changed.
             Self::DiskFull => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Sequence(error) => error.error_code(),
         }
@@ -87,7 +89,7 @@ impl ProduceError {
 
 impl Replica {
     pub(crate) fn check_room(&self, batch: &[u8]) -> Result<(), ProduceError> {
-        if self.lacks_room() && !self.frees_space(batch) {
+        if self.lacks_disk_space() && !self.frees_space(batch) {
             return Err(ProduceError::DiskFull);
         }
         if let Some(max) = self.used_up_quota().filter(|_| !self.frees_space(batch)) {
@@ -96,7 +98,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Appends a checked batch, whatever its sequence numbers are.
+    /// Appends a validated batch without checking its sequence numbers.
     pub(crate) fn append_produced(
         &mut self,
         now: Now,
@@ -113,7 +115,7 @@ impl Replica {
         })
     }
 
-    /// Gives a batch of `count` records its offsets, and appends it.
+    /// Assigns offsets to a batch of `count` records and appends it.
     pub(super) fn append_as_leader<'a>(
         &mut self,
         now: Now,
@@ -139,7 +141,8 @@ impl Replica {
         Ok(base_offset..end_offset)
     }
 
-    /// Where a batch that is there already is; `None` if it is to be appended.
+    /// Checks a batch's sequence numbers. Returns its location if it is a duplicate, or `None` if
+    /// it is new.
     pub(crate) fn find_produced(
         &mut self,
         now: Now,
@@ -164,7 +167,7 @@ impl Replica {
         Ok(found)
     }
 
-    /// Whether a producer with this id has written to the log, as far as is remembered.
+    /// Returns whether the log still has state for this producer id.
     #[must_use]
     pub fn knows_producer(&self, producer_id: i64) -> bool {
         self.derived.replay.state().producers.knows(producer_id)

@@ -1,6 +1,9 @@
-//! Damaged records: found by whoever reads them, or by a scrub of the whole log in the
-//! background, and taken from another voter while this replica goes on. `snapshot_repair.rs`
-//! does the same for snapshots.
+//! Detects damaged log records and repairs them from other voters while the replica keeps running.
+//!
+//! Any read can discover damage. Because old records may never be read, a background scrub also
+//! reads the whole log slowly, with a day between passes. Damaged ranges are reported to the Raft
+//! core and repaired one segment at a time, with exponential backoff if no voter can supply the
+//! records. `snapshot_repair.rs` does the same for snapshots.
 
 use super::{PendingRead, ReadId, Replica, end_of_batches};
 use crate::now::Now;
@@ -10,54 +13,53 @@ use quorate_raft::{Endpoint, ErrorCode, Instant, Offset, OffsetRange};
 use quorate_storage::{ReadPlan, Reader, Repaired, SegmentRepair, StorageError};
 use std::collections::BTreeMap;
 
-/// The log is scrubbed in pieces of this size, with a pause after each.
+/// Bytes read in each step of the background scrub.
 pub(super) const SCRUB_BYTES: usize = 1024 * 1024;
 pub(super) const SCRUB_PAUSE_MS: u64 = 250;
 
-/// After a scrub of the whole log comes a longer one.
+/// Pause between two complete scrubs of the log.
 pub(super) const SCRUB_AGAIN_MS: u64 = 24 * 3600 * 1000;
 
-/// Before a repair is tried again for which nobody had the records: twice as long each time, up to
-/// the longest.
+/// Initial backoff after a failed repair. It doubles each time, up to `RETRY_MAX_MS`.
 const RETRY_MS: u64 = 500;
 const RETRY_MAX_MS: u64 = 10_000;
 
-/// So many tries may meet nothing but an election.
-const TRIES_UNTOLD: u32 = 4;
+/// Number of failed repair attempts that are not reported, because an election could explain them.
+const UNREPORTED_ATTEMPTS: u32 = 4;
 
-/// The tries of a repair.
+/// The retry and backoff state of a repair.
 #[derive(Debug, Default)]
-pub(super) struct Tries {
-    /// Tries for which nobody who responded had the records.
+pub(super) struct RepairAttempts {
+    /// The number of attempts in which no reachable voter had the records.
     failed: u32,
     pub(super) next_at: Instant,
 }
 
-impl Tries {
-    /// A try begins.
+impl RepairAttempts {
+    /// Records the start of an attempt and schedules the next one.
     pub(super) fn begin(&mut self, now: Instant) {
         let pause_ms = RETRY_MS << self.failed.min(10);
         self.next_at = now.plus_ms(pause_ms.min(RETRY_MAX_MS));
     }
 
-    /// Counts a try in vain. Whether it is the one after which the operator is told.
+    /// Counts a failed attempt. Returns `true` once, when the failure should be logged.
     pub(super) fn fail(&mut self) -> bool {
         self.failed = self.failed.saturating_add(1);
-        self.failed == TRIES_UNTOLD + 1
+        self.failed == UNREPORTED_ATTEMPTS + 1
     }
 
     pub(super) fn are_many(&self) -> bool {
-        self.failed > TRIES_UNTOLD
+        self.failed > UNREPORTED_ATTEMPTS
     }
 }
 
-/// What is known of damaged records, and of the scrub.
+/// The known damage in the log, and the progress of repair and scrubbing.
 #[derive(Debug, Default)]
 pub(super) struct Damage {
-    /// The damaged records of each segment, by its base offset.
+    /// The damaged offset range in each segment, by the segment's base offset.
     known: BTreeMap<Offset, OffsetRange>,
     is_repairing: bool,
-    tries: Tries,
+    tries: RepairAttempts,
     /// The next offset to scrub.
     scrub_next: Offset,
     /// The end of the log when this pass began. Newer records wait for the next pass.
@@ -66,19 +68,19 @@ pub(super) struct Damage {
     is_scrubbing: bool,
 }
 
-/// How the repair of damaged records goes on.
+/// The status of the repair of damaged records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairState {
-    /// Nothing is damaged.
+    /// No damage is known.
     Sound,
-    /// They are being taken from another voter, or soon will be.
+    /// Damaged records are being fetched from another voter, or will be soon.
     Repairing,
-    /// No other voter that responds has them.
+    /// No reachable voter has a copy of the damaged records.
     Lacking,
 }
 
 impl Replica {
-    /// How the repair of damaged records goes on.
+    /// Returns the combined repair status of the log and its snapshot.
     #[must_use]
     pub fn repair_state(&self) -> RepairState {
         let snapshot = self.snapshot_repair_state();
@@ -91,8 +93,8 @@ impl Replica {
         }
     }
 
-    /// A read of committed records for a voter that repairs its log. `None`: the log does not have
-    /// them.
+    /// Plans a read of committed records for a voter that is repairing its log. Returns `None` if
+    /// they are not available.
     #[must_use]
     pub fn plan_repair_read(&self, from: Offset, bytes_max: usize) -> Option<ReadPlan> {
         let committed = self.raft.high_watermark()?;
@@ -100,8 +102,8 @@ impl Replica {
         is_here.then(|| self.index.plan(from, bytes_max, committed))?
     }
 
-    /// Starts a read of the segments for a voter that repairs its log. `ConsumerRead`
-    /// follows.
+    /// Starts a segment read for a voter that is repairing its log. The result is emitted as a
+    /// `ConsumerRead`.
     pub(crate) fn read_for_repair(
         &mut self,
         from: Offset,
@@ -115,7 +117,7 @@ impl Replica {
     }
 
     pub(super) fn damage_deadline(&self) -> Option<Instant> {
-        // Once the log is cut, the next turn comes by itself.
+        // No timer is needed, because the end of the truncation wakes the loop.
         if !self.may_read_disk() {
             return None;
         }
@@ -126,7 +128,7 @@ impl Replica {
         Instant::earliest([repair, scrub, self.snapshot_check_deadline()])
     }
 
-    /// Records could not be read.
+    /// Records that `range` is unreadable and schedules its repair.
     pub(super) fn note_damage(&mut self, now: Now, range: OffsetRange) {
         let base = self.index.segment_of(range.first).unwrap_or(range.first);
         if self.damage.known.insert(base, range).is_none() {
@@ -134,12 +136,12 @@ impl Replica {
         }
     }
 
-    /// Looks for damage, and has it repaired.
-    pub(super) fn care_for_damage(&mut self, now: Now) {
+    /// Advances the background scrub, and starts a repair if one is due.
+    pub(super) fn scrub_and_repair(&mut self, now: Now) {
         if !self.may_read_disk() {
             return;
         }
-        self.care_for_snapshot_damage(now);
+        self.check_and_repair_snapshot(now);
         let start = self.index.log_start();
         if self
             .damage
@@ -147,9 +149,9 @@ impl Replica {
             .first_key_value()
             .is_some_and(|(base, _)| *base < start)
         {
-            // A snapshot has the rest.
+            // Trimmed segments are covered by a snapshot and need no repair.
             self.damage.known.retain(|base, _| *base >= start);
-            self.tell_core_of_repair(now);
+            self.report_repair(now);
         }
         self.scrub(now);
         let is_due = !self.damage.is_repairing && self.damage.tries.next_at <= now.instant;
@@ -172,7 +174,7 @@ impl Replica {
         }
     }
 
-    /// Reads the next piece of the log, only to see that it can be read.
+    /// Reads the next chunk of the log to verify its integrity, if that is due.
     fn scrub(&mut self, now: Now) {
         let damage = &mut self.damage;
         if damage.is_scrubbing || damage.scrub_at > now.instant {
@@ -195,7 +197,7 @@ impl Replica {
         }
     }
 
-    /// A piece of the log was read, or not.
+    /// Moves the scrub position past the records that were verified or found damaged.
     pub(super) fn on_scrubbed(&mut self, records: Option<&Bytes>, damaged: Option<OffsetRange>) {
         assert!(
             self.damage.is_scrubbing,
@@ -207,7 +209,7 @@ impl Replica {
         self.damage.scrub_next = next.unwrap_or(self.damage.scrub_next);
     }
 
-    /// A repair is over.
+    /// Handles the result of a segment repair.
     pub fn on_repaired(
         &mut self,
         now: Now,
@@ -227,8 +229,8 @@ impl Replica {
                     "repaired the log: its damaged records came from another voter"
                 );
                 self.damage.known.remove(&repair.base());
-                self.damage.tries = Tries::default();
-                self.tell_core_of_repair(now);
+                self.damage.tries = RepairAttempts::default();
+                self.report_repair(now);
             }
             Ok(Repaired::Lacking(offset)) => {
                 if self.damage.tries.fail() {
@@ -238,7 +240,7 @@ impl Replica {
                          node tries again every 10 seconds. Start the other voters"
                     );
                 }
-                // They may have shortened their logs.
+                // The other voters may have trimmed these records, so only a snapshot can help.
                 self.raft.look_for_snapshot();
             }
             Err(error) => {
@@ -247,11 +249,11 @@ impl Replica {
         }
     }
 
-    pub(super) fn tell_core_of_repair(&mut self, now: Now) {
+    pub(super) fn report_repair(&mut self, now: Now) {
         let in_log = self.damage.known.values().next().copied();
         let rest = self.records_of_damaged_snapshot().or(in_log);
         self.raft
             .on_log_repaired(now.instant, rest, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 }

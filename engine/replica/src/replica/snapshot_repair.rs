@@ -1,13 +1,14 @@
-//! A damaged snapshot: found by whoever reads it, or by a slow check in the background.
+//! Detects and replaces a damaged snapshot.
 //!
-//! Snapshots of two nodes differ in their bytes, so a damaged one is replaced as a whole. If the
-//! log or an older snapshot still has its records, the replica drops it. Otherwise a leader hands
-//! over, and a follower loads a snapshot of the leader beside its log.
+//! Snapshots are not byte-identical across nodes, so a damaged one is replaced as a whole. If the
+//! log or an older snapshot still covers its records, the replica just drops it. Otherwise a leader
+//! transfers leadership, and a follower downloads the leader's snapshot while keeping its log.
 //!
-//! Only the check declares a snapshot damaged. Another read may have failed because the file was
-//! replaced meanwhile, so such a failure only moves the check to that position.
+//! Only the slow background check declares a snapshot damaged. Any other read may have failed
+//! because the file was replaced, so such a failure only makes the check examine that position
+//! next.
 
-use super::repair::{SCRUB_AGAIN_MS, SCRUB_BYTES, SCRUB_PAUSE_MS, Tries};
+use super::repair::{RepairAttempts, SCRUB_AGAIN_MS, SCRUB_BYTES, SCRUB_PAUSE_MS};
 use super::{PendingRead, ReadId, RepairState, Replica};
 use crate::now::Now;
 use crate::work::Work;
@@ -16,41 +17,42 @@ use quorate_raft::{ErrorCode, Instant, Offset, OffsetAndEpoch, OffsetRange};
 use quorate_storage::{ReadError, Reader, SnapshotError, SnapshotInfo, SnapshotRead};
 use std::path::Path;
 
-/// The pause after a check of the whole snapshot, in times as long as the check takes.
+/// Pause between two complete checks of a snapshot, as a multiple of the duration of one check.
 const CHECK_AGAIN_TIMES: u64 = 100;
 
-/// What is known of the newest snapshot.
+/// The progress of the integrity check and repair of the newest snapshot.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotCheck {
     id: Option<OffsetAndEpoch>,
-    /// The next byte to check, and when.
+    /// The file position to check next.
     next: u64,
     check_at: Instant,
     reading: Option<ReadId>,
-    /// A byte at which another read has failed. It is checked first.
+    /// A file position at which another read failed, which is checked first.
     suspect: Option<u64>,
-    /// The check has failed. The core is told at the end of the turn.
+    /// Whether the check has just found damage, to be handled at the end of the iteration.
     has_failed: bool,
-    /// The repair, if the snapshot is damaged.
-    repair: Option<Tries>,
-    /// The first check of the next snapshot waits so much longer.
+    /// The repair's retry state, if the snapshot is damaged.
+    repair: Option<RepairAttempts>,
+    /// Extra delay before the first check of the next snapshot.
     delay_ms: u64,
 }
 
-/// The pause between two checks of a snapshot with so many pieces.
-fn rest_ms(pieces: u64) -> u64 {
+/// Returns the pause between two checks of a snapshot that consists of `pieces` chunks.
+fn check_pause_ms(pieces: u64) -> u64 {
     (pieces * SCRUB_PAUSE_MS * CHECK_AGAIN_TIMES).min(SCRUB_AGAIN_MS)
 }
 
 impl SnapshotCheck {
-    /// This replica has just written `snapshot`, which counts as a check unless it is small.
+    /// Postpones the first check of a snapshot that this replica has just written, unless it is
+    /// small.
     pub(super) fn on_made(&mut self, snapshot: &SnapshotInfo) {
-        self.delay_ms = rest_ms(snapshot.bytes / SCRUB_BYTES as u64);
+        self.delay_ms = check_pause_ms(snapshot.bytes / SCRUB_BYTES as u64);
     }
 }
 
 impl Replica {
-    /// Whether the newest snapshot is damaged. Nothing may be built on it then.
+    /// Returns whether the newest snapshot is damaged, and so cannot be the base for another one.
     pub(super) fn is_snapshot_damaged(&self) -> bool {
         self.snapshot_check.has_failed || self.snapshot_check.repair.is_some()
     }
@@ -64,7 +66,7 @@ impl Replica {
         }
     }
 
-    /// The records that only the damaged snapshot has.
+    /// Returns the offset range that exists only in the damaged snapshot.
     pub(super) fn records_of_damaged_snapshot(&self) -> Option<OffsetRange> {
         let end = self.index.log_start();
         let first = self.earliest_offset().min(Offset(end.0 - 1));
@@ -80,7 +82,7 @@ impl Replica {
         }
     }
 
-    /// A read has failed at this byte of a file. Whether the file is the newest snapshot.
+    /// Schedules a check of `position` if `path` is the newest snapshot, and returns whether it is.
     fn suspect(&mut self, path: &Path, position: u64) -> bool {
         let newest = self.snapshots.newest();
         let is_newest = newest.is_some_and(|newest| newest.path(self.index.dir()) == path);
@@ -90,7 +92,7 @@ impl Replica {
         is_newest
     }
 
-    /// A read has failed, perhaps in the newest snapshot. Whether it has.
+    /// Schedules a check if `error` occurred in the newest snapshot, and returns whether it did.
     pub(super) fn suspect_snapshot(&mut self, error: &ReadError) -> bool {
         match error {
             ReadError::Storage(error) => self.suspect(&error.path, error.position),
@@ -101,7 +103,8 @@ impl Replica {
         }
     }
 
-    /// The same for a snapshot that could not be made from the one before.
+    /// Schedules a check of the newest snapshot if reading it failed while its successor was being
+    /// built.
     pub(super) fn suspect_previous_snapshot(&mut self, error: &SnapshotError) {
         match error {
             SnapshotError::Storage(error) => self.suspect(&error.path, error.position),
@@ -110,14 +113,15 @@ impl Replica {
         };
     }
 
-    /// A read of a snapshot has failed. Returns what the requester is told.
+    /// Handles a failed snapshot read, and returns the error code for the requester.
     pub(super) fn on_snapshot_unreadable(&mut self, error: ReadError) -> ErrorCode {
         let is_newest = self.suspect_snapshot(&error);
         if !is_newest || matches!(error, ReadError::Gone { .. }) {
             // The requester asks again, and gets the newest one.
             return ErrorCode::KAFKA_STORAGE_ERROR;
         }
-        // A sound voter is about to lead: whoever asked looks for it and asks again.
+        // An undamaged voter is about to take over, so make the requester look for the leader and
+        // retry.
         let code = match self.raft.has_sounder_voter() {
             true => ErrorCode::KAFKA_STORAGE_ERROR,
             false => super::error_code_of(&error),
@@ -126,7 +130,7 @@ impl Replica {
         code
     }
 
-    /// A piece of the snapshot was checked.
+    /// Handles the result of checking one snapshot chunk.
     pub(super) fn on_snapshot_checked(&mut self, id: ReadId, fault: Option<ReadError>) {
         let check = &mut self.snapshot_check;
         if check.reading.take_if(|reading| *reading == id).is_none() {
@@ -140,8 +144,8 @@ impl Replica {
         self.emit(Work::ReadFault(fault));
     }
 
-    /// Checks the newest snapshot, and has it replaced if it is damaged.
-    pub(super) fn care_for_snapshot_damage(&mut self, now: Now) {
+    /// Advances the check of the newest snapshot, or its replacement if it is damaged.
+    pub(super) fn check_and_repair_snapshot(&mut self, now: Now) {
         if !self.raft.repairs_snapshots() {
             return;
         }
@@ -151,7 +155,7 @@ impl Replica {
         }
         let has_failed = std::mem::take(&mut self.snapshot_check.has_failed);
         if has_failed {
-            self.snapshot_check.repair = Some(Tries::default());
+            self.snapshot_check.repair = Some(RepairAttempts::default());
         }
         if self.snapshot_check.repair.is_none() {
             return self.check_snapshot(now);
@@ -170,12 +174,12 @@ impl Replica {
         {
             self.raft
                 .on_log_damaged(now.instant, range, &mut self.outputs);
-            self.carry_out(now);
+            self.process_outputs(now);
         }
         self.ask_for_snapshot(now);
     }
 
-    /// Reads the next piece, only to see that it can be read.
+    /// Reads the next chunk of the snapshot to verify its integrity, if that is due.
     fn check_snapshot(&mut self, now: Now) {
         let check = &mut self.snapshot_check;
         let is_due = check.suspect.is_some() || check.check_at <= now.instant;
@@ -189,7 +193,7 @@ impl Replica {
             let start = check.next;
             let is_last = start + piece >= newest.bytes;
             let pause_ms = match is_last {
-                true => rest_ms(newest.bytes.div_ceil(piece)),
+                true => check_pause_ms(newest.bytes.div_ceil(piece)),
                 false => SCRUB_PAUSE_MS,
             };
             check.next = if is_last { 0 } else { start + piece };
@@ -216,10 +220,11 @@ impl Replica {
             );
         }
         self.raft.replace_snapshot(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
     }
 
-    /// The file of the snapshot `id` has just come from the leader.
+    /// Resets the check and repair state if the downloaded snapshot `id` replaces the one being
+    /// checked.
     pub(super) fn before_loaded_snapshot(&mut self, now: Now, id: OffsetAndEpoch) {
         let replaces = self.is_snapshot_damaged() && id.offset >= self.next_log_start();
         if replaces || self.snapshot_check.id == Some(id) {
@@ -227,7 +232,8 @@ impl Replica {
         }
     }
 
-    /// The snapshot `next` takes the place of the one that was checked. A damaged one is removed.
+    /// Restarts the integrity check for snapshot `next`, and removes the previous one if it was
+    /// damaged.
     fn on_other_snapshot(&mut self, now: Now, next: Option<OffsetAndEpoch>) {
         let was_damaged = self.is_snapshot_damaged();
         let check = SnapshotCheck {
@@ -249,7 +255,7 @@ impl Replica {
         if let Some(info) = info.filter(|_| next != before) {
             self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
         }
-        self.tell_core_of_snapshots();
-        self.tell_core_of_repair(now);
+        self.report_snapshots();
+        self.report_repair(now);
     }
 }

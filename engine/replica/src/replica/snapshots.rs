@@ -1,9 +1,11 @@
-//! When a snapshot is made, and where the log begins.
+//! Schedules snapshots and trims the start of the log.
 //!
-//! `cleanup.rs` decides what a snapshot leaves out, and a replica makes its own snapshots. Once the
-//! log since the last one is half as large as that, or as large as a saved state, there is a new
-//! one. So state and log together stay within a few times the state. The log then begins with the
-//! segment that holds the end of the snapshot, or earlier as long as another replica reads there.
+//! Each replica creates its own snapshots, and `cleanup.rs` decides what they omit. A new snapshot
+//! is due once the log has grown by half the size of the last one, or by its full size for a state
+//! machine snapshot. This keeps the total disk usage within a small multiple of the state.
+//!
+//! The log is then trimmed to the segment that contains the snapshot's end. Earlier segments are
+//! kept, within limits, while another replica still reads them.
 
 use super::{RepairState, Replica};
 use crate::now::Now;
@@ -15,57 +17,57 @@ use quorate_storage::{LogCommand, ProducerLimits, ReadError, SnapshotError, Snap
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Between two checks whether there is anything to do.
+/// Interval between checks for snapshot and trimming work.
 const CHECK_MS: u64 = 250;
 
-/// A follower asks so often for a newer snapshot of a leader that has shortened its log.
+/// Interval at which an observer asks for a newer snapshot if its leader has trimmed further.
 const ASK_LEADER_MS: u64 = 60_000;
 
-/// A replica that asked for something so long ago is not there any more.
+/// Time after its last request for which a replica counts as active.
 pub(super) const PRESENT_MS: u64 = 10_000;
 
-/// For replicas that read it, the log may be so many times as large as the snapshot and the log
-/// between two snapshots. With less, a replica on a slow disk loads one snapshot after the other.
+/// Maximum log size retained for lagging replicas, as a multiple of snapshot size plus snapshot
+/// interval. With less, a slow replica would download one snapshot after another.
 const HELD_MAX: u64 = 2;
 
-/// A snapshot is late if the log has grown by this number of intervals since the last one.
+/// Log growth, in snapshot intervals, after which a snapshot counts as overdue.
 const LATE: u64 = 2;
 
-/// How much of the log is kept, and what there is of snapshots.
+/// The status of log retention, snapshots and repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogKeeping {
-    /// What the log says, committed or not.
+    /// The latest cleanup policy in the log, whether committed or not.
     pub policy: CleanupPolicy,
-    /// Where the newest snapshot ends (exclusive).
+    /// The end offset (exclusive) of the newest snapshot.
     pub snapshot_end: Option<Offset>,
-    /// Its size: about that of the live records, if the log is compacted.
+    /// The size of the newest snapshot. For a compacted log, this approximates the live data.
     pub snapshot_bytes: u64,
-    /// When it was made, in ms since 1970, if it says so.
+    /// When the newest snapshot was created, in milliseconds since the Unix epoch, if known.
     pub snapshot_made_ms: Option<i64>,
-    /// How far the one is that is being made.
+    /// The progress of the snapshot being created, in percent.
     pub making_percent: Option<u64>,
-    /// Bytes that are here of a snapshot that is loaded from the leader.
+    /// The bytes received so far of a snapshot being downloaded from the leader.
     pub loaded_bytes: Option<u64>,
-    /// How the repair of damaged records goes on.
+    /// The status of the repair of damaged records.
     pub repair: RepairState,
 }
 
-/// What a replica knows of snapshots.
+/// A replica's stored snapshots, and the snapshot or trim in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    /// Those on the disk, ascending.
+    /// The snapshots on disk, sorted by end offset.
     stored: Vec<SnapshotInfo>,
     pub(crate) limits: ProducerLimits,
     pub(crate) interval_bytes: u64,
     check_at: Instant,
     ask_leader_at: Instant,
-    /// Bytes that were read for the snapshot that is being made, and about how many there are.
+    /// The progress of the snapshot being created: bytes read so far, and the estimated total.
     making: Option<(Arc<AtomicU64>, u64)>,
-    /// The end of the newest snapshot when that one was begun.
+    /// The end offset of the snapshot on which the one being created is based.
     making_from: Option<Offset>,
-    /// Where the log will begin once the trim under way is done.
+    /// The new log start offset, while a trim is in progress.
     trimming_to: Option<Offset>,
-    /// The segment of the last recovery point.
+    /// The base offset of the segment that contains the last recovery point.
     recovery_segment: Offset,
 }
 
@@ -101,7 +103,8 @@ impl Snapshots {
         self.making.is_some()
     }
 
-    /// A snapshot is being made from now on, from about so many bytes. Returns their counter.
+    /// Marks a snapshot with about `bytes` of input as in progress, and returns its progress
+    /// counter.
     pub(super) fn begin_making(&mut self, bytes: u64) -> Arc<AtomicU64> {
         let progress = Arc::new(AtomicU64::new(0));
         self.making_from = self.newest().map(|newest| newest.id.offset);
@@ -113,16 +116,23 @@ impl Snapshots {
         self.trimming_to.is_some()
     }
 
-    /// The next turn checks whether there is something to do.
+    /// Stops waiting for a trim. When the writer replaces the log, it drops a trim that has not
+    /// begun, and never reports that trim as complete.
+    pub(super) fn forget_trim(&mut self) {
+        self.trimming_to = None;
+    }
+
+    /// Schedules an immediate check for snapshot and trimming work.
     pub(super) fn check_soon(&mut self, now: Now) {
         self.check_at = now.instant;
     }
 
-    /// After so many bytes of new log a snapshot is due. A larger state is written less often.
+    /// Returns how many bytes the log must grow between snapshots. A larger state is written less
+    /// often.
     pub(super) fn interval(&self) -> u64 {
         let for_state = self.newest().map_or(0, |newest| match newest.state {
             Some(_) => newest.bytes,
-            // Consumers of a compacted log read all of it, so it stays shorter.
+            // Consumers read a compacted log in full, so it is kept shorter.
             None => newest.bytes / 2,
         });
         self.interval_bytes.max(for_state)
@@ -132,14 +142,15 @@ impl Snapshots {
         self.stored.last()
     }
 
-    /// A snapshot that ends at `end` has replaced the log. Later ones are of no use without it.
+    /// Forgets the snapshots beyond `end`, which are useless after the log was reset to that
+    /// offset.
     pub(super) fn on_replace(&mut self, end: Offset) {
         self.stored.retain(|info| info.id.offset <= end);
     }
 }
 
 impl Replica {
-    /// The log begins with this snapshot.
+    /// Adopts the snapshot on which the log is based, at startup or after a restore.
     pub(crate) fn start_with_snapshot(&mut self, whole: WholeSnapshot) {
         if let Some(set) = whole
             .info
@@ -153,7 +164,7 @@ impl Replica {
         self.adopt_snapshot(whole);
     }
 
-    /// How much of the log is kept, as the newest record says it, committed or not.
+    /// Returns the latest cleanup policy in the log, whether committed or not.
     #[must_use]
     pub fn cleanup_policy(&self) -> CleanupPolicy {
         self.derived.policies.newest().unwrap_or_default()
@@ -163,19 +174,20 @@ impl Replica {
         self.cleanup_policy().cleanup == Cleanup::Compact
     }
 
-    /// The newest committed policy. Without a high watermark, the newest one in the log.
+    /// Returns the latest committed cleanup policy, or the latest one if the high watermark is
+    /// unknown.
     pub(crate) fn committed_policy(&self) -> CleanupPolicy {
         let committed = self.raft.high_watermark().unwrap_or(Offset(i64::MAX));
         self.derived.policies.before(committed)
     }
 
-    /// The newest snapshot on the disk.
+    /// Returns the newest snapshot on disk.
     #[must_use]
     pub fn snapshot(&self) -> Option<&SnapshotInfo> {
         self.snapshots.newest()
     }
 
-    /// How much of the log is kept, and what there is of snapshots.
+    /// Returns the status of log retention, snapshots and repair.
     #[must_use]
     pub fn log_keeping(&self) -> LogKeeping {
         let newest = self.snapshots.newest();
@@ -194,26 +206,26 @@ impl Replica {
         }
     }
 
-    /// Has the log say how much of it is kept, from here on. Done once the returned offset is
-    /// committed.
+    /// Appends a new cleanup policy. The change is complete once the returned offset is committed.
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Fails without appending the policy if the Raft core rejects the change.
     pub fn change_policy(
         &mut self,
         now: Now,
         policy: CleanupPolicy,
     ) -> Result<Offset, quorate_raft::VoterChangeError> {
-        // All voters have said before that they load snapshots, if records are removed already.
+        // If cleanup is already enabled, all voters have already confirmed that they support
+        // snapshots.
         let loses_records =
             policy.cleanup != Cleanup::Keep && self.cleanup_policy().cleanup == Cleanup::Keep;
         let raft = &mut self.raft;
         let written = raft.repeat_voters(now.instant, loses_records, &mut self.outputs);
-        self.carry_out_with(now, Some(policy));
+        self.process_outputs_with(now, Some(policy));
         written
     }
 
-    pub(super) fn tell_core_of_snapshots(&mut self) {
+    pub(super) fn report_snapshots(&mut self) {
         let stored = self.snapshots.stored.iter();
         let stored: Vec<StoredSnapshot> = stored
             .map(|info| StoredSnapshot {
@@ -232,8 +244,8 @@ impl Replica {
             .then_some(self.snapshots.check_at)
     }
 
-    /// Whether the leader has shortened its log, and this observer could follow it. Its own policy
-    /// says nothing, as behind a leader of Kafka.
+    /// Returns whether this observer has no cleanup policy but its leader has trimmed the log
+    /// further, as happens with a Kafka leader.
     fn has_longer_log(&self) -> bool {
         let raft = &self.raft;
         let keeps = self.cleanup_policy().cleanup == Cleanup::Keep;
@@ -243,8 +255,8 @@ impl Replica {
             && raft.leader_log_start() > raft.log_start_offset()
     }
 
-    /// Checks once in a while whether a snapshot is due, or the log can begin later.
-    pub(super) fn care_for_snapshots(&mut self, now: Now) {
+    /// Periodically trims the log, reserves disk space and starts a snapshot if one is due.
+    pub(super) fn maintain_snapshots(&mut self, now: Now) {
         if self.snapshots.check_at > now.instant {
             return;
         }
@@ -253,8 +265,8 @@ impl Replica {
             return;
         }
         self.note_recovery_point();
-        self.shorten_log(now);
-        self.care_for_space(now);
+        self.trim_log(now);
+        self.maintain_disk_space(now);
         self.make_snapshot(now);
         if self.has_longer_log() && self.snapshots.ask_leader_at <= now.instant {
             self.snapshots.ask_leader_at = now.instant.plus_ms(ASK_LEADER_MS);
@@ -262,7 +274,8 @@ impl Replica {
         }
     }
 
-    /// Once in each segment, says what a start after a kill need not read.
+    /// Records a recovery point once per segment, so that crash recovery can skip the log before
+    /// it.
     fn note_recovery_point(&mut self) {
         if let Some((at, states)) = self.derived.replay.known_at()
             && let Some(base) = self.index.segment_of(at)
@@ -278,7 +291,7 @@ impl Replica {
         if self.snapshots.making.is_some() || !self.may_make_snapshot(now) {
             return;
         }
-        // A new state replaces a damaged one. Compaction would have to read it.
+        // A state snapshot can replace a damaged one, whereas compaction would have to read it.
         let may_clean = !self.saves_state() && !self.is_snapshot_damaged();
         let plan = self.plan_state(now);
         let Some(plan) = plan.or_else(|| may_clean.then(|| self.plan_cleanup(now))?) else {
@@ -298,7 +311,7 @@ impl Replica {
         self.emit(Work::Snapshot(task));
     }
 
-    /// Work on snapshots is done.
+    /// Handles the result of a [`SnapshotTask`].
     pub fn on_snapshot_done(&mut self, now: Now, done: SnapshotDone) {
         match done {
             SnapshotDone::Made(made) => self.on_snapshot_made(now, made),
@@ -356,15 +369,15 @@ impl Replica {
             self.derived.replay.set_floor(info.id.offset, producers);
         }
         self.snapshots.add(info);
-        self.tell_core_of_snapshots();
+        self.report_snapshots();
     }
 
-    /// Lets the log begin as late as the newest snapshot and the replicas that read it allow.
-    fn shorten_log(&mut self, now: Now) {
+    /// Trims the start of the log as far as the newest snapshot and active readers allow.
+    fn trim_log(&mut self, now: Now) {
         let Some(newest) = self.snapshots.newest() else {
             return;
         };
-        // What was there before the policy says to keep everything stays.
+        // After a switch to `keep`, segments that still exist are retained.
         let keeps = self.cleanup_policy().cleanup == Cleanup::Keep;
         if self.snapshots.trimming_to.is_some() || keeps && newest.serves_consumers() {
             return;
@@ -404,7 +417,8 @@ impl Replica {
         }));
     }
 
-    /// Where the slowest replica reads that does not need a snapshot.
+    /// Returns the lowest offset at or after `start` that an active replica or snapshot reader
+    /// still needs.
     fn read_from(&self, now: Now, start: Offset) -> Offset {
         let described = self.raft.describe(now.instant);
         let replicas = described
@@ -418,19 +432,21 @@ impl Replica {
         reads.min().unwrap_or(Offset(i64::MAX))
     }
 
-    /// Where the log begins once a trim under way is done. A snapshot must reach that far.
+    /// Returns the log start offset as it will be after any trim in progress. A snapshot must cover
+    /// everything below it.
     pub(super) fn next_log_start(&self) -> Offset {
         let trimming_to = self.snapshots.trimming_to.unwrap_or_default();
         trimming_to.max(self.index.log_start())
     }
 
-    /// Whether a read has failed because a trim or a snapshot of the leader removed its segment.
+    /// Returns whether a read failed only because its segment was trimmed or replaced by a
+    /// snapshot.
     pub(super) fn was_removed(&self, error: &ReadError) -> bool {
         let start = self.next_log_start().max(self.raft.log_start_offset());
         matches!(error, ReadError::Gone { offset, .. } if *offset < start)
     }
 
-    /// The log begins later.
+    /// Handles a completed trim, after which the log begins at `start`.
     pub(super) fn on_trimmed(&mut self, now: Now, start: OffsetAndEpoch) {
         self.snapshots.trimming_to = None;
         self.raft.on_log_trimmed(start);

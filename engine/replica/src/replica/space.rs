@@ -1,10 +1,13 @@
-//! Space for snapshots. Only a snapshot can make a log shorter, so it must be possible when the
-//! disk or `log.max.bytes` is nearly used up.
+//! Reserves disk space for snapshots.
 //!
-//! - Room for the next snapshot is kept on the disk. It can be as large as the last one and the log
-//!   since. Without room for one as large as the last, the disk counts as full.
-//! - When space is scarce, a snapshot is due at once.
-//! - A snapshot that fails is tried again soon. After a lack of room it covers less of the log.
+//! Only a snapshot can shorten the log, so creating one must remain possible when the disk or
+//! `log.max.bytes` is nearly exhausted.
+//!
+//! - Space for the next snapshot is reserved in advance. That snapshot can be as large as the last
+//!   one plus the log since. If not even the last one's size is available, the disk counts as full.
+//! - When space is scarce, a snapshot is due immediately.
+//! - A failed snapshot is retried with backoff. If it ran out of space, the retry covers less of
+//!   the log.
 
 use super::Replica;
 use crate::now::Now;
@@ -15,80 +18,82 @@ use quorate_raft::{Instant, Offset};
 use quorate_storage::{SnapshotError, is_no_room};
 use std::sync::{Arc, OnceLock};
 
-/// Room for the header and the index of a snapshot to grow.
+/// Extra space reserved for growth of a snapshot's header and index.
 const SLACK_BYTES: u64 = 1 << 20;
 
-/// Room that is kept beyond the need, at most.
+/// Maximum space reserved beyond the estimated need.
 const MARGIN_BYTES_MAX: u64 = 32 << 20;
 
-/// Between two tries to get room, and between two snapshots that can free only little.
+/// Minimum interval between reservation attempts, and between low-yield snapshots, when space is
+/// scarce.
 const SCARCE_PAUSE_MS: u64 = 1_000;
 
-/// The pause after a failed snapshot: twice as long each time, up to the longest.
+/// Initial backoff after a failed snapshot. It doubles each time, up to `RETRY_MAX_MS`.
 const RETRY_MS: u64 = 1_000;
 const RETRY_MAX_MS: u64 = 8_000;
 
-/// The snapshots that this replica could not make.
+/// Statistics about failed attempts to create a snapshot.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SnapshotFailures {
-    /// Since the start.
+    /// The number of failed snapshots since startup.
     pub count: u64,
-    /// Why the last one failed, until one succeeds.
+    /// The error message of the last failure. Cleared when a snapshot succeeds.
     pub reason: Option<String>,
 }
 
-/// The room that is kept, and the snapshots that have failed.
+/// The state of disk space reservation and snapshot retries.
 #[derive(Debug, Default)]
 pub(super) struct Space {
-    /// The log writer finds no room.
+    /// Whether the log writer has reported a full disk.
     pub(super) is_log_full: bool,
-    /// Tasks under way that end with `SnapshotDone::Removed`.
+    /// The number of file removal and space reservation tasks in flight.
     pending: usize,
-    /// Older snapshots are removed.
+    /// The offset below which the removal of snapshots has been requested.
     removed_below: Offset,
-    /// Bytes that are kept for the next snapshot.
+    /// The number of bytes reserved for the next snapshot.
     held: u64,
-    asked: Option<Asked>,
+    asked: Option<Reservation>,
     ask_at: Instant,
-    room: Room,
+    room: FreeSpace,
     failures: SnapshotFailures,
     failed_in_a_row: u32,
-    /// The last snapshot failed for lack of room.
+    /// Whether the last snapshot failed because the disk was full.
     found_no_room: bool,
     make_at: Instant,
-    /// When a snapshot may be made that can free only little.
+    /// The earliest time for another snapshot that would free only a little space.
     small_at: Instant,
 }
 
-/// A request for room that is under way.
+/// A disk space reservation in progress.
 #[derive(Debug)]
-struct Asked {
+struct Reservation {
     kept: Arc<OnceLock<u64>>,
-    /// For a snapshot as large as the last one, and for the largest that is possible.
+    /// The bytes needed for a snapshot as large as the previous one.
     least: u64,
+    /// The bytes needed for the largest possible snapshot.
     enough: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Room {
+enum FreeSpace {
     #[default]
     Enough,
     /// The next snapshot fits only if compaction removes records.
     Scarce,
-    /// It fits only if it is smaller than the last one.
+    /// The next snapshot fits only if it is smaller than the previous one.
     Lacking,
 }
 
 impl Space {
-    /// A snapshot is written into the room that was kept.
-    pub(super) fn on_room_taken(&mut self) {
+    /// Records that writing a snapshot has consumed the reserved space.
+    pub(super) fn on_reservation_used(&mut self) {
         (self.held, self.asked) = (0, None);
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.is_log_full || self.room == Room::Lacking || self.found_no_room
+        self.is_log_full || self.room == FreeSpace::Lacking || self.found_no_room
     }
 
     fn forget_failures(&mut self) {
@@ -98,21 +103,22 @@ impl Space {
 }
 
 impl Replica {
-    /// The snapshots that this replica could not make.
+    /// Returns statistics about failed attempts to create a snapshot.
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_failures(&self) -> &SnapshotFailures {
         &self.space.failures
     }
 
-    /// Bytes of the disk that are kept for the next snapshot.
+    /// Returns the disk space reserved for the next snapshot, in bytes.
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_room(&self) -> u64 {
         self.space.held
     }
 
-    /// No snapshot is made until this is done: it could get the name of a file that is removed.
+    /// Starts a file removal or space reservation. New snapshots wait for it, because they could
+    /// reuse the name of a file being removed.
     pub(super) fn work_on_files(&mut self, work: FileWork) {
         self.space.pending += 1;
         let task = SnapshotTask::Store(Piece(work));
@@ -135,11 +141,11 @@ impl Replica {
         };
         let kept = asked.kept.get().copied();
         space.held = kept.unwrap_or(0);
-        // Another failure of the disk shows when the snapshot is made.
+        // Other disk errors will surface when the snapshot is written.
         let room = match kept {
-            Some(kept) if kept < asked.least => Room::Lacking,
-            Some(kept) if kept < asked.enough => Room::Scarce,
-            _ => Room::Enough,
+            Some(kept) if kept < asked.least => FreeSpace::Lacking,
+            Some(kept) if kept < asked.enough => FreeSpace::Scarce,
+            _ => FreeSpace::Enough,
         };
         if space.held < asked.enough {
             space.ask_at = now.instant.plus_ms(SCARCE_PAUSE_MS);
@@ -147,33 +153,34 @@ impl Replica {
             space.make_at = now.instant;
         }
         match (space.room, room) {
-            (Room::Enough | Room::Scarce, Room::Lacking) => tracing::error!(
+            (FreeSpace::Enough | FreeSpace::Scarce, FreeSpace::Lacking) => tracing::error!(
                 bytes = asked.least,
                 "the disk is full: it has no room for the next snapshot. A leader rejects client \
                  appends and tries to hand over leadership. Free disk space; the node recovers \
                  within seconds, without a restart"
             ),
-            (Room::Lacking, Room::Enough | Room::Scarce) => {
+            (FreeSpace::Lacking, FreeSpace::Enough | FreeSpace::Scarce) => {
                 tracing::info!("the disk has room for the next snapshot again");
             }
             _ => {}
         }
         space.room = room;
-        self.tell_core_of_room(now);
+        self.report_disk_space(now);
     }
 
-    /// Whether the log is to become as short as it can, even if a slow replica still reads it.
+    /// Returns whether disk space or quota is so low that the log should be trimmed regardless of
+    /// slow replicas.
     pub(super) fn is_space_scarce(&self) -> bool {
         let is_half_used = |room: u64| self.index.bytes() >= room / 2;
         self.space.is_full()
-            || self.space.room != Room::Enough
+            || self.space.room != FreeSpace::Enough
             || self.quota_for_batches().is_some_and(is_half_used)
     }
 
-    /// Removes snapshots that nobody needs, and keeps room for the next one.
-    pub(super) fn care_for_space(&mut self, now: Now) {
+    /// Removes obsolete snapshots and reserves space for the next one.
+    pub(super) fn maintain_disk_space(&mut self, now: Now) {
         self.remove_old_snapshots(now);
-        // A saved state needs room as a compacted one does.
+        // A state machine snapshot needs the same reservation as a compacted one.
         let cleanup = match self.snapshot().is_some_and(|info| info.state.is_some()) {
             true => Cleanup::Compact,
             false => self.cleanup_policy().cleanup,
@@ -188,10 +195,10 @@ impl Replica {
         };
         if is_needless && self.space.failed_in_a_row > 0 {
             self.space.forget_failures();
-            self.tell_core_of_room(now);
+            self.report_disk_space(now);
         }
         let (space, snapshots) = (&self.space, &self.snapshots);
-        // Each of them holds room for a moment.
+        // Each of these operations occupies disk space temporarily.
         let is_busy = space.pending > 0 || self.loading.has_file() || snapshots.is_trimming();
         if is_busy || snapshots.is_making() || space.ask_at > now.instant {
             return;
@@ -205,18 +212,18 @@ impl Replica {
             }
         };
         let has_it = space.held >= enough && (enough > 0 || space.held == 0);
-        if has_it && space.room == Room::Enough {
+        if has_it && space.room == FreeSpace::Enough {
             return;
         }
         let kept = Arc::new(OnceLock::new());
-        let work = FileWork::KeepRoom {
+        let work = FileWork::ReserveSpace {
             dir: self.index.dir().to_path_buf(),
             held: space.held,
-            // With a margin, so that a growing log asks seldom.
+            // Add a margin, so that a growing log rarely needs a new reservation.
             wanted: least..=enough + (enough / 8).min(MARGIN_BYTES_MAX),
             kept: Arc::clone(&kept),
         };
-        self.space.asked = Some(Asked {
+        self.space.asked = Some(Reservation {
             kept,
             least,
             enough,
@@ -224,10 +231,10 @@ impl Replica {
         self.work_on_files(work);
     }
 
-    /// Removes the snapshots before the newest one. One that a replica loads stays, unless the disk
-    /// is full.
+    /// Removes all but the newest snapshot. Snapshots being downloaded are kept unless the disk is
+    /// full.
     pub(super) fn remove_old_snapshots(&mut self, now: Now) {
-        // One that is ahead of the log does not replace an older one yet.
+        // A snapshot that is ahead of the log does not supersede older ones yet.
         let reached = self.raft.high_watermark().unwrap_or_default();
         let reached = reached.min(self.index.flushed_end());
         let ends = self.snapshots.stored().iter().map(|info| info.id.offset);
@@ -245,40 +252,42 @@ impl Replica {
         let unread: Vec<_> = from_served.filter(|id| !served.contains(id)).collect();
         for id in unread {
             let info = self.snapshots.remove(id).expect("it is stored");
-            self.tell_core_of_snapshots();
+            self.report_snapshots();
             self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
         }
         if std::mem::replace(&mut self.space.removed_below, below) >= below {
             return;
         }
         self.snapshots.remove_below(below);
-        self.tell_core_of_snapshots();
+        self.report_snapshots();
         self.space.pending += 1;
         let dir = self.index.dir().to_path_buf();
         let task = SnapshotTask::Remove { dir, below };
         self.emit(Work::Snapshot(task));
     }
 
-    /// The first offset that the next snapshot takes from the log.
+    /// Returns the first log offset that no snapshot covers yet.
     pub(super) fn snapshot_start(&self) -> Offset {
         let newest = self.snapshots.newest();
         newest.map_or(self.index.log_start(), |newest| newest.id.offset)
     }
 
-    /// When a snapshot is tried again that has failed.
+    /// Returns the earliest time at which a failed snapshot may be retried.
     pub(super) fn next_snapshot_try(&self) -> Instant {
         self.space.make_at
     }
 
-    /// Whether the files allow a snapshot, and the pause after a failure is over.
+    /// Returns whether a snapshot can start: no file task is in the way, and any backoff has
+    /// elapsed.
     pub(super) fn may_make_snapshot(&self, now: Now) -> bool {
-        // Its room is kept after the trim. Without that, appends could fill the disk meanwhile.
+        // Space is reserved after the trim. Without the reservation, appends could fill the disk
+        // meanwhile.
         let awaits_room = self.space.held == 0 && self.snapshots.is_trimming();
         self.space.pending == 0 && self.space.make_at <= now.instant && !awaits_room
     }
 
-    /// Where the next snapshot is to end and by which policy, if one is to be made now. `is_due`:
-    /// the policy of the log asks for one.
+    /// Returns the end offset and policy for a snapshot, if one should be created now. `is_due`
+    /// says whether the regular compaction schedule calls for one.
     pub(super) fn order_snapshot(
         &self,
         now: Now,
@@ -293,14 +302,16 @@ impl Replica {
         let is_possible = |wanted: &Offset| start < *wanted && *wanted <= end;
         let wanted = self.raft.wanted_snapshot().filter(is_possible);
         match policy.cleanup {
-            // The replica that asks, or each voter, has compacted that far already.
+            // Compacting this far is safe, because the requesting replica or all voters have
+            // already done so.
             Cleanup::Keep | Cleanup::Delete => {
                 let compact = CleanupPolicy {
                     cleanup: Cleanup::Compact,
                     delete_retention_ms: i64::MAX,
                     ..policy
                 };
-                // After a start only the newest policies are known, so each one counts.
+                // After a restart only the latest policies are known, so any policy record may mean
+                // that records were removed.
                 let may_have_lost_records =
                     self.snapshots.newest().is_some() || self.derived.policies.newest().is_some();
                 let wanted = wanted.filter(|_| may_have_lost_records);
@@ -321,24 +332,25 @@ impl Replica {
         }
     }
 
-    /// Takes note of what came of a snapshot: whether one was made, or why not.
+    /// Updates the reservation and retry state after a snapshot attempt. `Ok(false)` means that no
+    /// snapshot was written.
     pub(super) fn note_snapshot(&mut self, now: Now, made: Result<bool, &SnapshotError>) {
         let is_compacted = self.cleanup_policy().cleanup == Cleanup::Compact;
         let space = &mut self.space;
         if !matches!(made, Ok(false)) {
             space.small_at = now.instant.plus_ms(SCARCE_PAUSE_MS);
-            space.on_room_taken();
+            space.on_reservation_used();
             space.ask_at = now.instant;
         }
         match made {
-            // A part of the log may hold no whole batch. The next part is another one.
+            // A partial range may contain no complete batch, so try a different fraction next.
             Ok(false) if is_compacted => space.failed_in_a_row += u32::from(space.found_no_room),
             Ok(_) => space.forget_failures(),
             Err(SnapshotError::Stopped) => {}
             Err(SnapshotError::Read(error)) if self.was_removed(error) => {}
             Err(error) => self.on_snapshot_failed(now, error),
         }
-        self.tell_core_of_room(now);
+        self.report_disk_space(now);
     }
 
     fn on_snapshot_failed(&mut self, now: Now, error: &SnapshotError) {
@@ -360,9 +372,9 @@ impl Replica {
         }
     }
 
-    /// A snapshot of the leader does what the failed ones were to do.
+    /// Clears the snapshot failure state, after a snapshot from the leader has made it irrelevant.
     pub(super) fn forget_snapshot_failures(&mut self, now: Now) {
         self.space.forget_failures();
-        self.tell_core_of_room(now);
+        self.report_disk_space(now);
     }
 }

@@ -1,4 +1,4 @@
-//! Voters in the log: reads the records that name them, and writes those of a leader.
+//! Reads and writes voter set records, and passes membership changes to the Raft core.
 
 use super::Replica;
 use crate::now::Now;
@@ -9,8 +9,8 @@ use quorate_raft::{
 };
 use quorate_storage::{DerivedState, LoggedSet, StampedBatch};
 
-/// What a record says, for the core. `listener`: the name of the listener at which voters reach
-/// each other. `None` if a voter has no address, or an id stands there twice.
+/// Converts a stored voter set for the Raft core, preferring each voter's endpoint on `listener`.
+/// Returns `None` if a voter has no endpoint or an id is duplicated.
 #[must_use]
 pub fn voters_record(listener: &str, set: &LoggedSet) -> Option<VotersRecord> {
     let order: Vec<NodeId> = set.voters.voters.iter().map(|voter| voter.key.id).collect();
@@ -38,13 +38,13 @@ pub fn voters_record(listener: &str, set: &LoggedSet) -> Option<VotersRecord> {
 }
 
 impl Replica {
-    /// The quorum has agreed on this id. It takes the place of a proposed one.
+    /// Replaces the proposed cluster id with the one that the quorum has agreed on.
     #[doc(hidden)]
     pub fn adopt_cluster_id(&mut self, id: &str) {
         self.derived.voters.cluster_id = Some(id.to_owned());
     }
 
-    /// The id of the cluster, once the quorum has agreed on it.
+    /// Returns the cluster id once it is committed.
     #[must_use]
     pub fn cluster_id(&self) -> Option<&str> {
         self.derived
@@ -52,21 +52,23 @@ impl Replica {
             .agreed_cluster_id(self.raft.high_watermark())
     }
 
-    /// Keeps what is known of voters, for the next record that names them.
+    /// Remembers the listeners and supported versions of `voters` for the next voter set record.
     pub fn note_voters(&mut self, voters: &[LoggedVoter]) {
         self.derived.voters.note_voters(voters);
     }
 
-    /// As [`Raft::on_change_requested`](quorate_raft::Raft::on_change_requested).
+    /// Notes that a client has requested a reconfiguration. See
+    /// [`Raft::on_change_requested`](quorate_raft::Raft::on_change_requested).
     #[doc(hidden)]
     pub fn on_change_requested(&mut self) {
         self.raft.on_change_requested();
     }
 
-    /// As [`Raft::change_voters`](quorate_raft::Raft::change_voters).
+    /// Adds, removes or updates one voter. See
+    /// [`Raft::change_voters`](quorate_raft::Raft::change_voters).
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Fails without appending anything if the Raft core rejects the change.
     pub fn change_voters(
         &mut self,
         now: Now,
@@ -74,14 +76,15 @@ impl Replica {
     ) -> Result<Offset, VoterChangeError> {
         let raft = &mut self.raft;
         let written = raft.change_voters(now.instant, change, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
         written
     }
 
-    /// As [`Raft::reassign_voters`](quorate_raft::Raft::reassign_voters).
+    /// Starts moving the voter set to `target`. See
+    /// [`Raft::reassign_voters`](quorate_raft::Raft::reassign_voters).
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Fails without appending anything if the Raft core rejects the change.
     pub fn reassign_voters(
         &mut self,
         now: Now,
@@ -89,45 +92,51 @@ impl Replica {
     ) -> Result<Offset, VoterChangeError> {
         let raft = &mut self.raft;
         let written = raft.reassign_voters(now.instant, target, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
         written
     }
 
-    /// As [`Raft::cancel_reassignment`](quorate_raft::Raft::cancel_reassignment).
+    /// Cancels the reassignment in progress. See
+    /// [`Raft::cancel_reassignment`](quorate_raft::Raft::cancel_reassignment).
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Fails without appending anything if the Raft core rejects the change.
     pub fn cancel_reassignment(&mut self, now: Now) -> Result<Offset, VoterChangeError> {
         let written = self
             .raft
             .cancel_reassignment(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
         written
     }
 
-    /// As [`Raft::upgrade_voters`](quorate_raft::Raft::upgrade_voters).
+    /// Moves the configured voter set into the log. See
+    /// [`Raft::upgrade_voters`](quorate_raft::Raft::upgrade_voters).
     ///
     /// # Errors
-    /// Nothing was written.
+    /// Fails without appending anything if the Raft core rejects the change.
     pub fn upgrade_voters(&mut self, now: Now) -> Result<Offset, VoterChangeError> {
         let written = self.raft.upgrade_voters(now.instant, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
         written
     }
 
-    /// As [`Raft::prepare_log_version`](quorate_raft::Raft::prepare_log_version).
+    /// Prepares the quorum for records of log `version`. See
+    /// [`Raft::prepare_log_version`](quorate_raft::Raft::prepare_log_version).
     pub(crate) fn prepare_log_version(
         &mut self,
         now: Now,
         version: u8,
     ) -> Result<(), VoterChangeError> {
         let prepared = (self.raft).prepare_log_version(now.instant, version, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
         prepared
     }
 
-    /// A log of a state machine names its voters as soon as all have run together. This does not
-    /// wait for the silent ones that `stays` refuses. Does nothing for any other log.
+    /// Moves the configured voters into a state machine's log ahead of a reassignment. Does nothing
+    /// for other logs.
+    ///
+    /// The automatic upgrade needs all voters to be running. This one does not wait for unreachable
+    /// voters for which `stays` returns `false`.
     pub(crate) fn upgrade_for_change(
         &mut self,
         now: Now,
@@ -139,12 +148,12 @@ impl Replica {
         let ids = self.raft.voters().voters().iter().map(|voter| voter.key.id);
         let unwanted: Vec<NodeId> = ids.filter(|id| !stays(*id)).collect();
         let written = (self.raft).upgrade_voters_without(now.instant, &unwanted, &mut self.outputs);
-        self.carry_out(now);
+        self.process_outputs(now);
         written.map(drop)
     }
 
-    /// A replica says what it is, and that it follows changes of the voters. If the log has another
-    /// address of it, that changes as soon as it can.
+    /// Handles a voter's announcement of its endpoints and its support for voter changes. If its
+    /// address has changed, the log is updated as soon as possible.
     pub fn on_voter_candidate(&mut self, now: Now, logged: LoggedVoter) {
         let set = LoggedSet {
             offset: Offset(0),
@@ -161,15 +170,16 @@ impl Replica {
         let voters = self.raft.voters().voters().iter();
         let mut moved = voters.filter(|one| one.key == voter.key && one.endpoint != voter.endpoint);
         if self.raft.has_voters_in_log() && moved.next().is_some() {
-            // It says so again to each leader.
+            // The voter repeats its announcement to each new leader.
             let _ = self.change_voters(now, &VoterChange::Update(voter.clone()));
         }
-        // Kafka's voters say it once. The leader writes the address when it has reached it.
+        // Kafka's voters announce only once per leader, so the core keeps the address and writes it
+        // once it is reachable.
         self.raft.check_address(now.instant, &voter);
         self.raft.on_voter_candidate(voter);
     }
 
-    /// Another node knows voter `id` at `endpoint`.
+    /// Passes the Raft core another node's hint that voter `id` is at `endpoint`.
     #[doc(hidden)]
     pub fn on_address_hint(&mut self, now: Now, id: NodeId, endpoint: Endpoint) {
         self.raft.on_address_hint(now.instant, id, endpoint);
@@ -208,11 +218,11 @@ impl Replica {
             epoch,
         };
         self.append(now, batch);
-        // A new log has only the record of its leader before its voters.
+        // In a new log, only the leader change record precedes the first voter set.
         if begins && base_offset == Offset(1) {
             self.append_first_conditions(now);
         }
-        self.finish_founding(now);
+        self.finish_bootstrap(now);
     }
 
     fn append_first_conditions(&mut self, now: Now) {
@@ -221,8 +231,8 @@ impl Replica {
         }
     }
 
-    /// Whether the first settings may still be missing. A crash can end the first leader between
-    /// its voters and its settings.
+    /// Returns whether a new log may still lack its initial condition settings. The first leader
+    /// can crash after writing the voter set but before writing them.
     pub(super) fn awaits_first_conditions(&self) -> bool {
         let is_blank = |log: &DerivedState| log.conditions.is_none() && log.data_end <= Offset(0);
         self.first_conditions.is_some()
@@ -230,7 +240,7 @@ impl Replica {
             && self.derived_state().is_none_or(is_blank)
     }
 
-    pub(super) fn finish_founding(&mut self, now: Now) {
+    pub(super) fn finish_bootstrap(&mut self, now: Now) {
         let is_due = self.awaits_first_conditions() && self.raft.has_voters_in_log();
         if is_due && self.derived_state().is_some() {
             self.append_first_conditions(now);

@@ -1,4 +1,5 @@
-//! Work on batches for a thread that may take its time, mainly the check of one Produce request.
+//! CPU-heavy jobs for worker threads: validating produced batches, hashing keys and filtering
+//! records.
 
 use super::batch_keys::{BatchKeys, ENTRIES_MAX, KeyHasher};
 use super::prefix_filter::{Filtered, filter};
@@ -9,35 +10,35 @@ use quorate_format::{
 use quorate_raft::Offset;
 use quorate_wire::produce::ProduceRequest;
 
-/// A request may make a thread decompress so many times what one batch may hold: neighbours of one
-/// batch that holds too much are still checked.
+/// Decompression budget per request, as a multiple of the per-batch limit. With 2, one oversized
+/// batch does not cause the others to fail.
 const BATCHES_PER_REQUEST: u64 = 2;
 
-/// Invalid records of one batch that a response names.
+/// Maximum number of invalid records per batch that a response lists.
 const NAMED_RECORDS_MAX: usize = 100;
 
-/// Names a check that was handed out.
+/// Identifies a job that was passed to a worker thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CheckId(pub(crate) u64);
 
-/// Whether a state machine takes this record from a producer.
+/// A predicate that decides whether a state machine accepts a record from a Kafka producer.
 pub type Admits = fn(&quorate_format::Record<'_>) -> bool;
 
-/// The fault of a record that it does not take.
+/// The error message for a record that the state machine does not accept.
 pub(crate) const NOT_ADMITTED: &str = "the log belongs to a state machine that does not admit it. \
                                        Write through the program that runs the nodes";
 
 /// The rules for checking and hashing the keys of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct KeyRules {
-    /// Each record must have a key.
+    /// Whether every record must have a key.
     pub(crate) needs_keys: bool,
     pub(crate) admits: Option<Admits>,
     pub(crate) is_indexed: bool,
     pub(crate) hasher: KeyHasher,
 }
 
-/// Work on compressed or many batches, handed out.
+/// A batch validation, key hashing or filter job for a worker thread.
 #[derive(Debug)]
 pub struct BatchCheck {
     pub(crate) id: CheckId,
@@ -46,11 +47,11 @@ pub struct BatchCheck {
 
 #[derive(Debug)]
 pub(crate) enum CheckTask {
-    /// Check the batches of a producer.
+    /// Validate the batches of a Produce request.
     Request(ProduceRequest, BatchRules, KeyRules),
-    /// Hash the keys of a batch of the log.
+    /// Hash the keys of a stored batch for the key index.
     Keys(BatchHeader, Bytes, KeyHasher),
-    /// Pick the records of a reader out of a slice of the log.
+    /// Select the records with a key prefix from a slice of the log.
     Filter {
         slice: Vec<Bytes>,
         from: Offset,
@@ -59,27 +60,28 @@ pub(crate) enum CheckTask {
 }
 
 impl BatchCheck {
-    /// Whether only a reader waits for it. Such work must not hold up the checks of appends.
+    /// Returns whether this is a filter job for a reader. Such jobs must not delay the validation
+    /// of appends.
     #[doc(hidden)]
     #[must_use]
     pub fn is_for_reader(&self) -> bool {
         matches!(self.task, CheckTask::Filter { .. })
     }
 
-    /// Checks it. Takes up to some hundred milliseconds.
+    /// Runs the job, which can take a few hundred milliseconds.
     #[must_use]
     pub fn run(self, decompressor: &mut Decompressor) -> BatchChecked {
         let result = match self.task {
             CheckTask::Request(mut request, rules, keys) => {
                 let mut left = rules.bytes_max.saturating_mul(BATCHES_PER_REQUEST);
-                let mut verdicts = Verdicts::begun();
+                let mut validation = ValidationResults::begun();
                 for (place, batch) in rules.batches(&mut request) {
                     let allowed = left.min(rules.bytes_max);
                     let checked =
-                        verdicts.check((rules, keys), (place, batch), allowed, decompressor);
+                        validation.check((rules, keys), (place, batch), allowed, decompressor);
                     left = left.saturating_sub(checked.unwrap_or(allowed));
                 }
-                CheckResult::Request(request, verdicts)
+                CheckResult::Request(request, validation)
             }
             CheckTask::Keys(header, batch, hasher) => {
                 let mut keys = BatchKeys::default();
@@ -110,23 +112,23 @@ pub struct BatchChecked {
 
 #[derive(Debug)]
 pub(crate) enum CheckResult {
-    Request(ProduceRequest, Verdicts),
+    Request(ProduceRequest, ValidationResults),
     Keys(BatchHeader, Result<BatchKeys, BatchError>),
     Filter(Filtered),
 }
 
-/// What is known of the compressed batches of a request.
+/// The validation results for the compressed batches of a Produce request.
 #[derive(Debug, Default)]
-pub(crate) struct Verdicts {
+pub(crate) struct ValidationResults {
     are_known: bool,
-    /// What is wrong, by the place of the batch in the request, ascending.
+    /// The validation errors, sorted by the index of their batch in the request.
     faults: Vec<(usize, BatchError)>,
-    /// The keys of the batches that have conditions or go into the index, likewise.
+    /// The hashed keys of batches that have conditions or must be indexed, sorted by batch index.
     keys: Vec<(usize, BatchKeys)>,
     key_count: usize,
 }
 
-impl Verdicts {
+impl ValidationResults {
     pub(crate) fn begun() -> Self {
         Self {
             are_known: true,
@@ -134,7 +136,7 @@ impl Verdicts {
         }
     }
 
-    /// Checks the next batch. Returns how many bytes were decompressed.
+    /// Validates one batch and records the result. Returns the number of bytes decompressed.
     pub(crate) fn check(
         &mut self,
         (rules, key_rules): (BatchRules, KeyRules),
@@ -175,10 +177,10 @@ impl Verdicts {
         Some(&self.keys[at].1)
     }
 
-    /// What is wrong with the records of the compressed batch at `place`.
+    /// Returns the validation errors of the batch at index `place` in the request.
     ///
     /// # Panics
-    /// If nobody has looked: it would be appended unseen.
+    /// Panics if the request was not validated, because the batch would be appended unchecked.
     pub(crate) fn of(&self, place: usize) -> impl Iterator<Item = BatchError> {
         assert!(self.are_known, "a compressed batch without a check");
         let first = self.faults.partition_point(|(faulty, _)| *faulty < place);
@@ -189,18 +191,18 @@ impl Verdicts {
     }
 }
 
-/// What batches must be before they are appended.
+/// The requirements that produced batches must meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchRules {
-    /// Bytes of a batch's records when decompressed, at most.
+    /// The maximum decompressed size of a batch's records, in bytes.
     pub bytes_max: u64,
-    /// Whether Kafka's raft nodes must be able to read them.
+    /// Whether batches must be readable by Kafka's Raft nodes.
     pub for_kraft: bool,
 }
 
 impl BatchRules {
-    /// The batches of a request that are to be looked at, and their places among all. Those whose
-    /// header is no header are left out: they are refused anyway.
+    /// Returns the batches that need decompression or rewriting, with their indexes in the request.
+    /// Batches with an invalid header are skipped, because they are rejected later.
     pub(crate) fn batches(
         self,
         request: &mut ProduceRequest,
@@ -215,7 +217,7 @@ impl BatchRules {
         })
     }
 
-    /// Looks at one of them, and puts it into the form that is wanted.
+    /// Validates a batch's records, and rewrites the batch if the log needs a different form.
     fn check(
         self,
         batch: &mut Bytes,
@@ -231,7 +233,7 @@ impl BatchRules {
         }
         let readable = for_kraft(batch, bytes_max, decompressor)?;
         *batch = readable.into();
-        // Such a batch has no headers.
+        // A converted batch has no record headers, and therefore no conditions.
         Ok(CheckedRecords {
             bytes: batch.len() as u64,
             has_conditions: false,
@@ -248,7 +250,7 @@ impl KeyRules {
         self.needs_keys || self.admits.is_some()
     }
 
-    /// The records that break these rules.
+    /// Returns an error for each record that breaks these rules, up to `NAMED_RECORDS_MAX`.
     pub(crate) fn refused<'a>(
         self,
         batch: &'a [u8],

@@ -1,21 +1,21 @@
-//! Picks the records whose keys have a prefix out of one slice of the log.
+//! Filters a slice of the log by key prefix.
 
 use bytes::Bytes;
 use quorate_format::{BatchHeader, Codec, Decompressor, KeyedRecord, select_records};
 use quorate_raft::Offset;
 
-/// The raft loop filters so many bytes itself. A handover to a thread would cost it more.
-pub(crate) const AT_ONCE_BYTES_MAX: usize = 8 << 10;
+/// Maximum bytes filtered inline on the raft loop, where using a worker thread would cost more.
+pub(crate) const INLINE_BYTES_MAX: usize = 8 << 10;
 
-/// A slice ends after the batch that exceeds this, so that other readers get their turn.
+/// Decompressed size after which a filter job stops early, so that other readers are not starved.
 const PLAIN_BYTES_MAX: usize = 8 << 20;
 
 /// The result of [`filter`].
 #[derive(Debug)]
 pub(crate) struct Filtered {
-    /// Whole batches. They are never longer than the slice.
+    /// The matching records as complete batches, never larger than the input.
     pub records: Bytes,
-    /// The filter has seen all records before this offset.
+    /// The offset below which all records have been scanned.
     pub end: Offset,
 }
 
@@ -29,12 +29,12 @@ fn batches_in(slice: &[Bytes]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
     })
 }
 
-/// Whether the slice is short, is not compressed, and reaches `end`.
+/// Returns whether the slice can be filtered inline: it is small, uncompressed and reaches `end`.
 pub(crate) fn is_quick(slice: &[Bytes], end: Offset) -> bool {
     let (mut bytes, mut reached) = (0, Offset(0));
     for (header, _) in batches_in(slice) {
         (bytes, reached) = (bytes + header.size, header.end_offset());
-        if bytes > AT_ONCE_BYTES_MAX || header.codec() != Codec::None {
+        if bytes > INLINE_BYTES_MAX || header.codec() != Codec::None {
             return false;
         }
     }
@@ -58,7 +58,7 @@ pub(crate) fn filter(
             continue;
         }
         let Ok(plain) = decompressor.plain(&header, batch, u64::MAX) else {
-            // The client reports the fault, as it does without a filter.
+            // Pass the batch on, so that the client reports the error as it would without a filter.
             records.extend_from_slice(batch);
             break;
         };
@@ -68,7 +68,7 @@ pub(crate) fn filter(
             break;
         }
     }
-    // The budget for responses counts lengths.
+    // The response memory budget counts length, not capacity.
     records.shrink_to_fit();
     Filtered {
         records: records.into(),

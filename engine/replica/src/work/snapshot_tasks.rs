@@ -1,4 +1,4 @@
-//! Work on snapshots that blocks: whoever drives the replica carries it out on a thread of its own.
+//! Blocking snapshot tasks, which the driver runs on a worker thread.
 
 use bytes::Bytes;
 use quorate_raft::{Offset, OffsetAndEpoch};
@@ -12,34 +12,34 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Something to do with snapshots, in the order given.
+/// A blocking operation on snapshots. Tasks must run in the order they are emitted.
 #[derive(Debug)]
 pub enum SnapshotTask {
-    /// Make one.
+    /// Create a snapshot.
     Make {
-        /// Of what.
+        /// The inputs and cleanup rules for the snapshot.
         plan: Box<SnapshotPlan>,
         /// Directory of the log.
         dir: PathBuf,
-        /// How much is remembered of producers.
+        /// Limits on the state kept for idempotent producers.
         limits: ProducerLimits,
-        /// Counts the bytes that were read so far.
+        /// A shared counter of the bytes read so far.
         progress: Arc<AtomicU64>,
     },
-    /// Store a piece of one that the leader sends, or do another short step with a file.
+    /// Store a downloaded snapshot chunk, or perform another operation on a snapshot file.
     Store(Piece),
-    /// Search the newest one and the log after it for a timestamp.
+    /// Search the newest snapshot and the log for a timestamp.
     Search(Box<TimeSearch>, TimeIndex),
-    /// Remove those that end before this offset.
+    /// Remove the snapshots that end before `below`.
     Remove {
         /// Directory of the log.
         dir: PathBuf,
-        /// Exclusive.
+        /// The lowest end offset of the snapshots to keep.
         below: Offset,
     },
 }
 
-/// A short step with the file of a snapshot.
+/// An opaque operation on a snapshot file.
 #[derive(Debug)]
 pub struct Piece(pub(crate) FileWork);
 
@@ -48,64 +48,64 @@ pub(crate) enum FileWork {
     Store(Box<Store>),
     /// Remove the unfinished download in this directory.
     RemoveDownload(PathBuf),
-    /// Remove this snapshot, which is damaged or of no use.
+    /// Remove this damaged or obsolete snapshot.
     Discard(PathBuf),
-    /// Copy the snapshot of a backup to the end of the gap after it.
+    /// Copy a restored snapshot so that it ends at `to`, after the offset gap.
     CopyOverGap {
         dir: PathBuf,
         from: Box<SnapshotInfo>,
         to: OffsetAndEpoch,
         limits: ProducerLimits,
     },
-    /// Keep room for the next snapshot.
-    KeepRoom {
+    /// Reserve disk space for the next snapshot.
+    ReserveSpace {
         dir: PathBuf,
         held: u64,
         wanted: RangeInclusive<u64>,
-        /// Gets the bytes that are kept. It stays empty if the disk fails.
+        /// Receives the number of bytes reserved. It stays unset after a disk error.
         kept: Arc<OnceLock<u64>>,
     },
 }
 
-/// A piece of a snapshot, and what is stored before it.
+/// A snapshot chunk to write, together with the download that it belongs to.
 #[derive(Debug)]
 pub(crate) struct Store {
-    /// Which download.
+    /// The chunk's sequence number, used to detect stale results.
     pub(crate) number: u64,
     pub(crate) download: Download,
     pub(crate) bytes: Bytes,
-    /// Of the whole snapshot.
+    /// The size of the complete snapshot, in bytes.
     pub(crate) size: u64,
     pub(crate) dir: PathBuf,
     pub(crate) limits: ProducerLimits,
 }
 
-/// A snapshot on the disk, with what it says of producers.
+/// A complete snapshot on disk, with the derived state stored in it.
 #[derive(Clone, Debug)]
 pub struct WholeSnapshot {
-    /// The snapshot.
+    /// The snapshot's metadata.
     pub info: SnapshotInfo,
-    /// The producers at its end.
+    /// The derived state, including producers, at the snapshot's end offset.
     pub producers: DerivedState,
 }
 
-/// What came of a [`SnapshotTask`].
+/// The result of a [`SnapshotTask`].
 #[derive(Debug)]
 pub enum SnapshotDone {
-    /// A snapshot was made. `None`: there was nothing new.
+    /// Snapshot creation has finished. `Ok(None)` means that no new snapshot was needed.
     Made(Result<Option<Box<WholeSnapshot>>, SnapshotError>),
-    /// A piece was stored, and perhaps the snapshot is whole now.
+    /// The write of a downloaded chunk has finished.
     Stored {
-        /// Which download.
+        /// The chunk's sequence number, used to detect stale results.
         number: u64,
-        /// What is stored by now.
+        /// The state of the download after this chunk.
         download: Download,
-        /// The whole snapshot.
+        /// The complete snapshot if this was the last chunk, or `Ok(None)` if more must follow.
         result: Result<Option<Box<WholeSnapshot>>, DownloadError>,
     },
-    /// A search is over.
+    /// A timestamp search has finished, and returns the timestamp index for reuse.
     Searched(Result<Option<TimedRecord>, ReadError>, TimeIndex),
-    /// Files are removed or room is kept, as far as that was possible.
+    /// A best-effort file removal or space reservation has finished.
     Removed,
 }
 
@@ -120,7 +120,7 @@ fn whole<D: Disk>(
 }
 
 impl SnapshotTask {
-    /// Carries it out. `pace`: see [`Pace`].
+    /// Runs the task, blocking until it is done. `pace` throttles snapshot creation, see [`Pace`].
     pub fn run<D: Disk>(self, disk: &D, pace: Pace<'_>) -> SnapshotDone {
         match self {
             Self::Make {
@@ -172,7 +172,7 @@ impl FileWork {
             }
             Self::RemoveDownload(dir) => Download::remove_unfinished(disk, &dir),
             Self::Discard(path) => remove_snapshot(disk, &path),
-            Self::KeepRoom {
+            Self::ReserveSpace {
                 dir,
                 held,
                 wanted,

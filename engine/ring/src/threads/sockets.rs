@@ -1,17 +1,17 @@
-//! Socket operations: tried at once, and again whenever epoll reports a change.
+//! Socket operations on edge-triggered epoll.
 //!
-//! Each socket is registered once, edge-triggered, for both directions, when an operation on it
-//! first has to wait. No change is lost:
+//! A socket is registered for both directions the first time an operation on it would block. No
+//! readiness event is missed, because:
 //!
-//! 1. An operation is tried before it waits; if that says EAGAIN, whatever comes later is a change.
-//! 2. Registering reports the present state as a change, so what came between the first try and the
-//!    registration is reported too.
-//! 3. A change that finds no operation waiting is dropped; the next operation is tried first.
-//! 4. A receive that leaves room in its buffer has emptied the socket, which is as good as EAGAIN.
-//!    That does not hold once the end of the stream, an error or urgent data was reported.
+//! 1. An operation is attempted before it waits. After `EAGAIN`, any progress triggers a new edge.
+//! 2. Registration reports the current state, which covers the time since the first attempt.
+//! 3. An event with no waiting operation can be dropped, since the next operation is attempted
+//!    first.
+//! 4. A short receive has drained the socket, which is equivalent to `EAGAIN`. This no longer holds
+//!    after end of stream, an error or urgent data.
 //!
-//! A descriptor's number says nothing once it was closed: a socket is known by its `Arc`, of which
-//! the registration keeps a weak half.
+//! Descriptor numbers are reused after a close, so a registration identifies its socket by a `Weak`
+//! reference.
 
 use crate::completion::{Completion, CompletionKind};
 use crate::op::{Op, part_to_send};
@@ -31,34 +31,35 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Changes taken from the kernel by one call; more come with the next.
+/// Maximum number of events per `epoll_wait` call.
 const EVENTS_PER_CALL: usize = 256;
 
-/// Connections accepted from one listener before others have their turn.
-const ACCEPTS_PER_GO: usize = 64;
+/// Maximum number of consecutive accepts on one listener before yielding to other work.
+const ACCEPT_BATCH_MAX: usize = 64;
 
-/// Stands for the wake-up descriptor where others have their number.
+/// The epoll token of the wake-up eventfd. Sockets use their descriptor number.
 const WAKE: u64 = u64::MAX;
 
 /// All sockets with operations, and the epoll instance that watches them.
 pub(super) struct Sockets {
     epoll: OwnedFd,
-    /// By descriptor number.
+    /// Per-socket state, indexed by descriptor number.
     endpoints: Vec<Endpoint>,
-    /// Reported and not looked at.
+    /// Events from epoll that have not been processed yet.
     events: Vec<Event>,
-    /// Listeners that may have more connections than one go takes.
+    /// Listeners that hit the accept limit and may have more pending connections.
     more: Vec<usize>,
 }
 
-/// One descriptor number and the operations that wait on the socket it stands for now.
+/// The epoll registration and waiting operations of one descriptor number.
 #[derive(Default)]
 struct Endpoint {
-    /// The socket that epoll watches under this number, if it is still that one.
+    /// The socket last registered under this descriptor number.
     registered: Weak<OwnedFd>,
-    /// The last receive emptied the registered socket, and no change was reported since.
+    /// Whether the last receive drained the socket and no read event has arrived since.
     is_drained: bool,
-    /// A short receive proves nothing for the registered socket.
+    /// Whether a hang-up, error or urgent data was reported, so that a short receive no longer
+    /// implies a drained socket.
     is_disturbed: bool,
     /// Receives and accepts, oldest first.
     incoming: VecDeque<Key>,
@@ -90,19 +91,19 @@ impl Endpoint {
     }
 }
 
-/// What came of a try.
+/// The outcome of attempting a socket operation.
 enum Tried {
     Ended(CompletionKind),
-    /// Not now: the kernel will report a change.
+    /// The operation would block and must wait for an epoll event.
     Blocked,
-    /// There may be more, but others are to have their turn.
+    /// The accept limit was reached, and more connections may be pending.
     More,
 }
 
 impl Sockets {
     pub(super) fn new(wake: &WakeState) -> io::Result<Sockets> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
-        // Edge-triggered: every write to it is a change, so it need never be read.
+        // Each write triggers a new edge, so the eventfd never needs to be read.
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, wake, EventData::new_u64(WAKE), flags)?;
         Ok(Sockets {
@@ -113,7 +114,7 @@ impl Sockets {
         })
     }
 
-    /// Takes an operation in: it ends at once, or waits behind the others of its socket.
+    /// Starts a socket operation, which completes immediately or is queued on its socket.
     pub(super) fn begin(&mut self, key: Key, slots: &mut Slots, out: &mut Vec<Completion>) {
         let slot = slots.get_mut(key);
         slot.submitted = true;
@@ -121,48 +122,49 @@ impl Sockets {
         let socket = slot.op.socket().expect("a socket operation");
         let number = socket.as_raw_fd() as usize;
         if matches!(slot.op, Op::Accept { .. } | Op::Connect { .. }) {
-            // Receives and sends say so with each call. If it is no socket, the try will tell.
+            // Sends and receives use `MSG_DONTWAIT` instead. An invalid socket fails in the
+            // attempt.
             let _ = ioctl_fionbio(socket, true);
         }
         if number >= self.endpoints.len() {
             self.endpoints.resize_with(number + 1, Endpoint::default);
         }
         let endpoint = &mut self.endpoints[number];
-        let is_hopeless = matches!(slot.op, Op::Recv { .. })
+        let would_block = matches!(slot.op, Op::Recv { .. })
             && endpoint.is_drained
             && Weak::as_ptr(&endpoint.registered) == Arc::as_ptr(socket);
         let queue = endpoint.queue(direction);
         queue.push_back(key);
-        if queue.len() == 1 && !is_hopeless {
+        if queue.len() == 1 && !would_block {
             self.advance(number, direction, slots, out);
         }
     }
 
-    /// Lets an operation that waited go.
+    /// Removes a waiting operation from its socket's queue.
     pub(super) fn forget(&mut self, key: Key, op: &Op) {
         let number = op.socket().expect("a socket operation").as_raw_fd() as usize;
         let queue = self.endpoints[number].queue(Direction::of(op));
         queue.retain(|waiting| *waiting != key);
     }
 
-    /// Whether some socket is to be tried again without a report.
+    /// Returns whether a listener must be retried without waiting for an event.
     pub(super) fn has_more(&self) -> bool {
         !self.more.is_empty()
     }
 
-    /// Tries the sockets that had more than one go takes.
-    pub(super) fn go_on(&mut self, slots: &mut Slots, out: &mut Vec<Completion>) {
+    /// Resumes the listeners that hit the accept limit.
+    pub(super) fn resume_accepts(&mut self, slots: &mut Slots, out: &mut Vec<Completion>) {
         for number in std::mem::take(&mut self.more) {
             self.advance(number, Direction::Incoming, slots, out);
         }
     }
 
-    /// Whether [`Sockets::on_events`] has something to look at.
+    /// Returns whether there are events for [`Sockets::on_events`] to process.
     pub(super) fn has_events(&self) -> bool {
         !self.events.is_empty()
     }
 
-    /// Waits for changes; returns early after a signal. A timeout is rounded up to whole
+    /// Waits for epoll events, returning early on a signal. The timeout is rounded up to
     /// milliseconds.
     pub(super) fn poll(&mut self, timeout: Option<Duration>) -> io::Result<()> {
         self.events.clear();
@@ -178,7 +180,7 @@ impl Sockets {
         }
     }
 
-    /// Tries what waits on the sockets that changed.
+    /// Retries the waiting operations of sockets that became ready.
     pub(super) fn on_events(&mut self, slots: &mut Slots, out: &mut Vec<Completion>) {
         let broken = EventFlags::HUP | EventFlags::ERR;
         for at in 0..self.events.len() {
@@ -241,7 +243,7 @@ impl Sockets {
 
     fn ensure_registered(&mut self, number: usize, socket: &Arc<OwnedFd>) -> io::Result<()> {
         let endpoint = &mut self.endpoints[number];
-        // The weak half keeps the address from being used for another socket.
+        // The `Weak` keeps the allocation's address from being reused for another socket.
         if Weak::as_ptr(&endpoint.registered) == Arc::as_ptr(socket) {
             return Ok(());
         }
@@ -250,8 +252,8 @@ impl Sockets {
         (endpoint.is_drained, endpoint.is_disturbed) = (false, false);
         let data = EventData::new_u64(number as u64);
         match epoll::add(&self.epoll, socket, data, flags) {
-            // Shared with another `Arc` of this number that is gone: reports go on, and this makes
-            // the kernel look at its state again.
+            // The socket is still registered through an earlier `Arc`. Modifying the registration
+            // makes the kernel report its state again.
             Err(Errno::EXIST) => epoll::modify(&self.epoll, socket, data, flags)?,
             added => added?,
         }
@@ -260,7 +262,7 @@ impl Sockets {
     }
 }
 
-/// Carries an operation out as far as that is possible now. Its buffer is gone when it has ended.
+/// Attempts an operation without blocking. If it finishes, its buffer moves into the completion.
 fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> Tried {
     match op {
         Op::Accept { listener } => attempt_accept(listener, user, out),
@@ -284,7 +286,7 @@ fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> Tried {
 }
 
 fn attempt_accept(listener: &OwnedFd, user: u64, out: &mut Vec<Completion>) -> Tried {
-    for _ in 0..ACCEPTS_PER_GO {
+    for _ in 0..ACCEPT_BATCH_MAX {
         match accept_with(listener, SocketFlags::CLOEXEC) {
             Ok(socket) => {
                 let kind = CompletionKind::Accepted { socket };
@@ -301,8 +303,8 @@ fn attempt_accept(listener: &OwnedFd, user: u64, out: &mut Vec<Completion>) -> T
     Tried::More
 }
 
-/// Only the first try calls `connect`: on a socket that was shut down meanwhile a second call would
-/// begin anew.
+/// Starts a connect or checks its progress. `connect` is called only once, because a second call
+/// would restart it on a socket that has been shut down.
 fn attempt_connect(socket: &OwnedFd, address: SocketAddr, begun: &mut bool) -> Tried {
     let begins = !std::mem::replace(begun, true);
     let result = if begins {
@@ -317,7 +319,7 @@ fn attempt_connect(socket: &OwnedFd, address: SocketAddr, begun: &mut bool) -> T
     }
 }
 
-/// How far the kernel is with a connection: INPROGRESS, or the end.
+/// Returns the result of a pending connect, or `INPROGRESS`.
 fn connect_result(socket: &OwnedFd) -> Result<(), Errno> {
     let mut state = [PollFd::new(socket, PollFlags::OUT)];
     poll(&mut state, Some(&Timespec::default()))?;
@@ -358,7 +360,7 @@ fn attempt_send(socket: &OwnedFd, buf: &mut Vec<u8>, from: usize, sent: &mut usi
             }
             Err(Errno::AGAIN) => return Tried::Blocked,
             Err(Errno::INTR) => {}
-            // What was taken before counts; the error comes again with the next send.
+            // Report the partial send. The error will recur on the next one.
             Err(_) if *sent > 0 => break Ok(*sent),
             Err(error) => break Err(error.into()),
         }
@@ -379,7 +381,7 @@ fn attempt_send_parts(socket: &OwnedFd, parts: &[Bytes]) -> Tried {
     }
 }
 
-/// The end of an operation that was cancelled; bytes already sent count.
+/// Builds the completion of a cancelled operation. A partial send reports its byte count.
 pub(super) fn cancelled(op: Op) -> CompletionKind {
     match op {
         Op::Send { buf, sent, .. } if sent > 0 => CompletionKind::Sent {
@@ -393,7 +395,7 @@ pub(super) fn cancelled(op: Op) -> CompletionKind {
     }
 }
 
-/// The end of an operation that cannot even wait.
+/// Builds the error completion of an operation whose socket could not be registered.
 fn failed(op: &mut Op, error: io::Error) -> CompletionKind {
     match op {
         Op::Accept { .. } => CompletionKind::AcceptEnded { error: Some(error) },

@@ -6,10 +6,10 @@ use crate::op::Op;
 use crate::slots::Key;
 use io_uring::squeue::{self, Flags};
 
-/// A lone commit writes one or two blocks.
+/// Maximum size of a small write. A single commit writes one or two blocks.
 const SHORT_WRITE_BYTES: usize = 8 * 1024;
 
-/// The entry of an operation, and what the ring counts about it.
+/// A submission entry and the properties that the ring's bookkeeping needs.
 pub(super) struct Entry {
     entry: squeue::Entry,
     /// The length of a send whose success the kernel does not report.
@@ -34,7 +34,7 @@ impl Entry {
                 Flags::empty()
             }),
             silent,
-            is_bounded: op.ends_by_itself(),
+            is_bounded: op.is_disk_io(),
             is_short_write: written.is_some_and(|len| len <= SHORT_WRITE_BYTES),
             is_loud_send: silent.is_none() && matches!(op, Op::Send { .. } | Op::SendParts { .. }),
         }
@@ -42,7 +42,8 @@ impl Entry {
 }
 
 impl Uring {
-    /// The operation of `entry` must be in the slot of `key`, and the queue must have room.
+    /// Pushes `entry` onto the submission queue, which must have space. The operation must already
+    /// be stored under `key`.
     #[inline(always)]
     pub(super) fn submit_entry(&mut self, key: Key, entry: Entry, link: bool) {
         self.in_flight += 1;

@@ -1,38 +1,38 @@
-//! Buffers and a file that the kernel keeps ready for a ring, so that it need not look up pages and
-//! descriptors for each operation.
+//! Registered buffers and files, which save the kernel a lookup on each operation.
 //!
-//! Only ever a shortcut: an operation on anything else works the same. The kernel holds the pages
-//! of a registered buffer and the registered file until the ring is gone or they are replaced.
+//! Registration is only an optimization. The kernel holds the pages and the file until the ring is
+//! closed or they are replaced.
 
 use crate::buffer::{AlignedBuf, Registration};
-use crate::op::{Known, Op};
+use crate::op::{FixedIndexes, Op};
 use io_uring::Submitter;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The next ring's number.
+/// The next unique ring id.
 static RINGS: AtomicU32 = AtomicU32::new(1);
 
-/// What one ring was told of.
+/// The buffers and file registered with one ring.
 #[derive(Debug, Default)]
 pub(super) struct Registered {
-    /// Number of the ring, once it has buffers: a buffer may meet another ring later.
+    /// The ring's id, assigned when it registers buffers. It keeps a buffer's index from being used
+    /// with another ring.
     ring: Option<u32>,
     file: Option<Arc<OwnedFd>>,
-    /// Whether the kernel has a table of files for the ring.
+    /// Whether the ring's registered file table has been created.
     has_table: bool,
 }
 
 impl Registered {
-    /// By what numbers the kernel knows what `op` works on.
+    /// Returns the registered indexes of the buffer and file that `op` uses.
     #[inline(always)]
-    pub(super) fn known(&self, op: &Op) -> Known {
+    pub(super) fn known(&self, op: &Op) -> FixedIndexes {
         let buffer = op.written_buffer().and_then(AlignedBuf::registration);
         let ours = buffer.filter(|buffer| Some(buffer.ring) == self.ring);
         let is_known = |file| self.file.as_ref().is_some_and(|own| Arc::ptr_eq(own, file));
-        Known {
+        FixedIndexes {
             buffer: ours.map(|buffer| buffer.index),
             file: op.file().is_some_and(is_known).then_some(0),
         }
@@ -49,9 +49,9 @@ impl Registered {
             iov_len: buf.capacity(),
         };
         let ranges: Vec<libc::iovec> = bufs.iter_mut().map(pages).collect();
-        // SAFETY: the ranges are allocated and initialised. The kernel pins their pages, so what it
-        // later writes from them is memory even if a buffer were freed before; and it reads or
-        // writes there only for an operation, which owns its buffer.
+        // SAFETY: the ranges are allocated and initialised. The kernel pins their pages, so they
+        // stay valid even if a buffer is freed, and it accesses them only for an operation that
+        // owns the buffer.
         unsafe { submitter.register_buffers(&ranges) }?;
         let ring = RINGS.fetch_add(1, Ordering::Relaxed);
         self.ring = Some(ring);
@@ -71,7 +71,7 @@ impl Registered {
         if self.file.as_ref().is_some_and(|own| Arc::ptr_eq(own, file)) {
             return Ok(());
         }
-        // Nothing goes by the number any more; what still does must not meet another file.
+        // Stop using the index, but do not reassign it while in-flight operations may refer to it.
         self.file = None;
         if !idle {
             return Ok(());

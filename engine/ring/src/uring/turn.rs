@@ -1,5 +1,11 @@
-//! One turn of a ring: fill the submission queue, enter the kernel, collect what ended; and the
-//! last turn of all, when a ring is dropped.
+//! One iteration of the io_uring engine, and the cleanup when a ring is dropped.
+//!
+//! An iteration collects ready completions, arms the timer and the wake-up read, fills the
+//! submission queue and enters the kernel. It sleeps only if there is nothing to return and the
+//! wake-up read is armed.
+//!
+//! Wake-ups are a large part of a commit's cost, so unnecessary ones are avoided. Quiet sends do
+//! not end a wait, and the two small writes of a write group are awaited together.
 
 use super::{Entry, Pending, Uring};
 use crate::clocks::monotonic_ns;
@@ -10,8 +16,7 @@ use io_uring::{EnterFlags, cqueue, types};
 use std::time::{Duration, Instant};
 use std::{hint, io, mem};
 
-/// Looks at the queues between two looks at the clock while spinning; a look at the clock costs
-/// about 20 ns.
+/// Number of queue polls between clock reads while spinning. A clock read costs about 20 ns.
 const SPINS_PER_CLOCK: u32 = 16;
 
 /// How long dropping a ring waits for the kernel to give buffers back before it leaks them.
@@ -33,10 +38,10 @@ impl Uring {
         }
         let timers = self.timers.len();
         self.submit_all_but_last_batch(out)?;
-        // One that ended meanwhile would be missed by a sleep.
+        // Do not sleep if a timer has just fired, or its deadline would be missed.
         let has_timers = self.timers.len() == timers;
-        if out.len() == before && has_timers && self.nothing_ended() {
-            self.wait_for_news(wait, out)?;
+        if out.len() == before && has_timers && self.no_completions() {
+            self.wait_for_events(wait, out)?;
         } else {
             self.enter_if_useful()?;
             self.collect_all(out);
@@ -44,14 +49,13 @@ impl Uring {
         if !self.quiet.is_empty() {
             out.append(&mut self.quiet);
         }
-        // What is submitted before the next turn belongs to that.
+        // Operations submitted from now on belong to the next iteration.
         self.turns += 1;
         Ok(())
     }
 
-    /// Waits until something ended that is not a quiet send, somebody woke the ring, or as long as
-    /// `wait` says.
-    fn wait_for_news(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
+    /// Waits for a wake-up, a timeout or any completion other than a quiet send.
+    fn wait_for_events(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
         loop {
             let before = (self.counters.wakes, out.len());
             let (ended, quiet) = (self.counters.completions, self.quiet.len());
@@ -62,9 +66,9 @@ impl Uring {
             }
             self.collect_all(out);
             let ended = self.counters.completions - ended;
-            let is_news = ended == 0 || ended > (self.quiet.len() - quiet) as u64;
+            let has_event = ended == 0 || ended > (self.quiet.len() - quiet) as u64;
             let is_over = before != (self.counters.wakes, out.len());
-            if is_news || is_over || matches!(wait, Wait::No) {
+            if has_event || is_over || matches!(wait, Wait::No) {
                 return Ok(());
             }
         }
@@ -78,24 +82,24 @@ impl Uring {
         }
         self.fill_submission_queue();
         if !self.uring.submission().is_empty() {
-            // An error that lasts is the next turn's to tell.
+            // The next iteration reports any persistent error.
             let _ = self.enter(0);
         }
     }
 
-    /// What the kernel and the threads have done; the latter are also given what waits for them.
+    /// Collects completions from the kernel and the disk pool, and submits the pool's queued work.
     #[inline]
     fn collect_all(&mut self, out: &mut Vec<Completion>) {
         if let Some(offload) = &mut self.offload {
             offload.turn(out);
         }
-        if !self.nothing_ended() || !self.silent.is_empty() {
+        if !self.no_completions() || !self.silent.is_empty() {
             self.collect(out);
         }
     }
 
-    /// Sees to it that a read for wake-ups stands or goes in next. After each `collect` that may be
-    /// followed by a sleep: it may have taken in the end of the last one.
+    /// Ensures that an eventfd read is pending or queued. Must be called between `collect` and a
+    /// sleep, because `collect` may have consumed the previous read.
     fn arm_wake(&mut self) {
         if !mem::replace(&mut self.wake_armed, true) {
             let op = Op::Wake {
@@ -106,18 +110,18 @@ impl Uring {
         }
     }
 
-    /// Sees to it that a timer ends hardly later than `timeout` from now.
+    /// Ensures that a timer fires no later than about `timeout` from now.
     ///
-    /// A timer stays in flight over many turns: deadlines move away while a loop is busy, and
-    /// setting the clock's hardware for each sleep costs more than the sleep on a virtual machine.
-    /// The price is a turn that returns early with nothing, now and then.
+    /// An earlier timer is reused across iterations, because a busy loop keeps postponing its
+    /// deadlines and reprogramming the hardware timer is expensive on virtual machines. The cost is
+    /// an occasional spurious wake-up.
     pub(super) fn arm_timer(&mut self, timeout: Option<Duration>) {
         let Some(timeout) = timeout else { return };
         let timeout_ns = u64::try_from(timeout.as_nanos())
             .unwrap_or(u64::MAX)
             .min(u64::MAX / 2);
         let end = monotonic_ns() + timeout_ns;
-        // The same deadline gives a slightly different end in each turn.
+        // The same deadline yields a slightly different expiry time in each iteration.
         let slack = (timeout_ns / 32).min(1_000_000);
         if self.timers.iter().any(|(_, armed)| *armed <= end + slack) {
             return;
@@ -129,8 +133,8 @@ impl Uring {
         self.timers.push((key, end));
     }
 
-    /// Fills the submission queue, as often as it takes; the last filling is left to the enter that
-    /// also waits.
+    /// Submits queued operations in batches, leaving the last batch for the system call that also
+    /// waits.
     fn submit_all_but_last_batch(&mut self, out: &mut Vec<Completion>) -> io::Result<()> {
         loop {
             self.arm_wake();
@@ -141,12 +145,13 @@ impl Uring {
             self.enter(0)?;
             self.collect(out);
             if self.counters.submissions == before {
-                return Ok(()); // the kernel is short of something; the next turn tries again
+                return Ok(()); // transient kernel failure: retry in the next iteration
             }
         }
     }
 
-    /// Moves as many whole chains as fit. True: more would go in, were the queue empty.
+    /// Moves as many complete chains as fit into the submission queue. Returns `true` if it stopped
+    /// for lack of space there.
     pub(super) fn fill_submission_queue(&mut self) -> bool {
         while let Some(&key) = self.urgent.front() {
             if self.submission_room() == 0 {
@@ -171,11 +176,11 @@ impl Uring {
         false
     }
 
-    /// Length of the chain at the front of the backlog, and how many of it end by themselves.
+    /// Returns the length of the first chain in the backlog and its number of disk operations.
     fn measure_next_chain(&mut self) -> (usize, usize) {
         let mut bounded = 0;
         for (index, pending) in self.backlog.iter().enumerate() {
-            bounded += usize::from(self.slots.get_mut(pending.key).op.ends_by_itself());
+            bounded += usize::from(self.slots.get_mut(pending.key).op.is_disk_io());
             if !pending.link {
                 return (index + 1, bounded);
             }
@@ -197,12 +202,12 @@ impl Uring {
         self.submit_entry(key, entry, link);
     }
 
-    /// Whether a wait would be for something that is not there yet.
-    fn nothing_ended(&mut self) -> bool {
+    /// Returns whether the completion queue is empty.
+    fn no_completions(&mut self) -> bool {
         self.uring.completion().is_empty()
     }
 
-    /// Whether entering the kernel would bring completions without waiting.
+    /// Returns whether the kernel has deferred or overflowed completions to deliver.
     fn kernel_has_more(&mut self) -> bool {
         let queue = self.uring.submission();
         queue.taskrun() || queue.cq_overflow()
@@ -220,8 +225,8 @@ impl Uring {
     fn sleep(&mut self) -> io::Result<()> {
         let wakeable = self.wake_armed && self.urgent.is_empty();
         let result = if wakeable && self.wake.prepare_to_sleep() {
-            // Two short writes end within microseconds of each other, and one alone is of no use.
-            // If the disk stalls, a second event or any timer ends this wait.
+            // Two small writes complete within microseconds of each other, and the fsync needs
+            // both. If the disk stalls, a second event or any timer ends this wait.
             let is_pair = self.short_writes == 2 && self.loud_sends == 0;
             self.enter(1 + u32::from(is_pair))
         } else {
@@ -240,13 +245,14 @@ impl Uring {
         }
     }
 
-    /// Watches the queues. True: the time is over, or somebody woke us; `sleep` sorts that out.
+    /// Busy-polls for up to `for_`. Returns `false` if a completion is ready, and `true` on timeout
+    /// or wake-up.
     #[allow(clippy::disallowed_methods)] // the spin measures itself
     fn spin(&mut self, for_: Duration) -> bool {
         let start = Instant::now();
         loop {
             for _ in 0..SPINS_PER_CLOCK {
-                if !self.nothing_ended() || self.kernel_has_more() {
+                if !self.no_completions() || self.kernel_has_more() {
                     return false;
                 }
                 if self.wake.is_notified() {
@@ -260,7 +266,7 @@ impl Uring {
         }
     }
 
-    /// One io_uring_enter: submits what is in the queue and waits for `want` completions.
+    /// Calls `io_uring_enter` to submit the queue and wait for `want` completions.
     pub(super) fn enter(&mut self, want: u32) -> io::Result<()> {
         self.counters.enters += 1;
         (self.short_writes, self.loud_sends) = (0, 0);
@@ -367,7 +373,8 @@ impl Uring {
                 socket: _socket,
                 ..
             } => {
-                // After its own turn something may wait for it to end.
+                // A send from an earlier iteration must wake the loop, because other output may be
+                // waiting for it.
                 if quiet && turn == self.turns && count == buf.len() {
                     ended = &mut self.quiet;
                 }
@@ -388,7 +395,7 @@ impl Uring {
         ended.push(Completion { user, kind });
     }
 
-    /// Failures, and the operations that no commit has.
+    /// Handles the completions that are off the commit path, including all errors.
     #[cold]
     #[inline(never)]
     fn complete_any(&mut self, key: Key, result: i32, flags: u32, out: &mut Vec<Completion>) {
@@ -407,7 +414,7 @@ impl Uring {
         if cqueue::more(flags) {
             return;
         }
-        if slot.op.goes_on(result) || slot.op.waits_for_room(result) {
+        if slot.op.needs_resubmit(result) || slot.op.waits_for_room(result) {
             slot.submitted = false;
             self.in_flight -= 1;
             self.backlog.push_back(Pending { key, link: false });
@@ -415,7 +422,7 @@ impl Uring {
         }
         let op = self.slots.remove(key).op;
         self.in_flight -= 1;
-        self.bounded_in_flight -= usize::from(op.ends_by_itself());
+        self.bounded_in_flight -= usize::from(op.is_disk_io());
         match op {
             Op::Wake { .. } => self.wake_armed = false,
             Op::Timer { after } => {
@@ -430,7 +437,7 @@ impl Uring {
         }
     }
 
-    /// Entries that an enter has failed to submit: the kernel does not know them.
+    /// Returns the number of queued entries that the kernel has not consumed.
     fn unsubmitted(&mut self) -> usize {
         self.uring.submission().len()
     }
@@ -471,7 +478,7 @@ impl Drop for Uring {
     fn drop(&mut self) {
         let _ = self.wait_for_kernel();
         if self.in_flight > self.unsubmitted() {
-            // The kernel may still write into these buffers: better lost than reused.
+            // The kernel may still write into these buffers, so leak them.
             mem::forget(mem::take(&mut self.slots));
         }
     }

@@ -1,28 +1,30 @@
-//! The changes of rights that the administrator has sent, and those that were acknowledged.
+//! Tracks the ACL changes that the simulated administrator has sent and seen acknowledged.
 
-use crate::clients::door::CLIENTS;
+use crate::clients::access_control::CLIENTS;
 use crate::world::queue::Nanos;
 use std::collections::BTreeMap;
 
-/// A request whose response matters.
-pub(crate) enum Asked {
+/// A pending request whose response the access control checks need.
+pub(crate) enum AclRequest {
     Switch,
-    /// The removal of a client's right, after so many grants.
+    /// A revocation, with the client's index and the number of grants it had received until then.
     Removal(usize, u64),
-    /// A Fetch of a client whose right was removed at this time.
+    /// A Fetch that must be denied, with the client's index and the time of the revocation.
     LateRead(usize, Nanos),
 }
 
-/// The knowledge of the administrator.
+/// The administrator's view of each client's permissions.
 #[derive(Default)]
-pub(crate) struct Rights {
+pub(crate) struct Permissions {
     pub(crate) is_switched: bool,
     pub(crate) grants: [u64; CLIENTS],
-    /// When the removal was acknowledged, unless a grant was sent since it was.
+    /// The time at which each client's revocation was acknowledged. Sending a new grant clears it.
     pub(crate) removed_at: [Option<Nanos>; CLIENTS],
-    /// The batches that a client has sent since then.
+    /// The content hashes of the batches that each client has sent since its permission was
+    /// revoked.
     pub(crate) forbidden: [Vec<u64>; CLIENTS],
-    /// The end of the long partition, if there was one. A right stays removed until then.
+    /// The end time of the run's long network partition, if one has begun. One client's permission
+    /// stays revoked until then.
     pub(crate) long_partition_ends: Option<Nanos>,
-    pub(crate) asked: BTreeMap<u64, Asked>,
+    pub(crate) asked: BTreeMap<u64, AclRequest>,
 }

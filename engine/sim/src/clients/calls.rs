@@ -1,12 +1,16 @@
-//! The run with a state machine: programs propose and read on all nodes, agents speak over the
-//! faulty network, and states apply at their own pace.
+//! Drives the runs that have a replicated state machine.
+//!
+//! The application on each node makes random proposals and reads. The real agent of `quorate-state`
+//! handles them, and forwards requests to the leader over the faulty network. Each state machine
+//! executes its agent's orders after a random delay, and occasionally stalls. The results are
+//! checked against a reference state machine that applies the committed log without faults.
 
 use crate::checkers::Violation;
 use crate::clients::program::{AgentInput, Embedded, Open, Program};
 use crate::faults::addresses::Reach;
 use crate::faults::plan::Phase;
 use crate::world::disk::disarm;
-use crate::world::network::Crossing;
+use crate::world::network::Delivery;
 use crate::world::node::{Input, Running};
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::{id_of, origin};
@@ -20,17 +24,18 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-/// Small ones, so that requests are split and leaders push back.
+/// The agent's size limits, kept small so that requests are split and leaders apply backpressure.
 const LIMITS: Limits = Limits {
     frame_bytes_max: 2048,
     unflushed_bytes_max: 8 * 1024,
 };
-/// This many of 1000 turns of a state come up to some seconds late.
+/// The probability, per mille, that a state machine stalls before it handles new work.
 const STALLS_PER_MILLE: u64 = 1;
-/// This many of 1000 such turns may come so late that a leader hands over.
+/// The probability, per mille, that a stall may last long enough to cause a leadership transfer.
 const HANGS_PER_MILLE: u64 = 50;
-/// After this time, later requests take a new connection, and pass one that is still on its way.
-const CONNECTION_PATIENCE: Nanos = S;
+/// The delay after which later requests use a new connection, and can therefore overtake a request
+/// that is still in flight.
+const CONNECTION_TIMEOUT: Nanos = S;
 
 fn result_of<T>(pending: &mut Pending<T>) -> Option<Result<T, Error>> {
     match Pin::new(pending).poll(&mut Context::from_waker(Waker::noop())) {
@@ -48,7 +53,7 @@ impl World {
         self.program.as_mut().expect("the run has a state machine")
     }
 
-    /// Gives a node that has just started its state and its agent.
+    /// Creates the state machine and the agent for a node that has just started.
     pub(crate) fn embed(&mut self, node: usize) {
         if self.program.is_some() {
             self.choose_program(node);
@@ -58,7 +63,8 @@ impl World {
             return;
         };
         let (spec, progress) = (program.subject.spec(node), program.subject.start(node));
-        // States take no time here. This gives a small window, so that proposals wait for it.
+        // Applying takes no simulated time. Report a slow apply to shrink the admission window, so
+        // that proposals have to wait for it.
         progress.note_apply_time(Duration::from_millis(30));
         let agent = Agent::new(
             &mut running.member.replica,
@@ -76,7 +82,7 @@ impl World {
         });
     }
 
-    /// The program of one node makes some calls.
+    /// Issues a few application calls on a random node, and checks the results of completed calls.
     pub(crate) fn call(&mut self) -> Result<(), Violation> {
         let (node, pause) = (
             self.rng.index(self.scenario.nodes()),
@@ -104,11 +110,12 @@ impl World {
         };
         let (call, open) = made.expect("there is no limit");
         program.open.push(open);
-        self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+        self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
         self.take_results()
     }
 
-    /// The checks of snapshots and the assertions of the agents judge these calls.
+    /// Occasionally requests a snapshot or the list of peers. The results are ignored, because the
+    /// snapshot checks and the agent's assertions cover these calls.
     fn maybe_administer(&mut self, node: usize) {
         let (kind, program) = (self.rng.below(400), self.program());
         let call = match kind {
@@ -121,7 +128,7 @@ impl World {
             _ => None,
         };
         if let Some(call) = call {
-            self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+            self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
         }
     }
 
@@ -133,7 +140,7 @@ impl World {
         let program = self.program.as_mut().expect("the run has a state machine");
         let mut proposal = program.subject.command(self.rng.next_u64());
         proposal.only_in_epoch = self.rng.chance(100).then_some(epoch.0.cast_unsigned());
-        // Without faults it must get a result by itself, or the run does not settle.
+        // Without faults, a proposal must complete without its timeout, or the run does not settle.
         proposal.timeout = Duration::from_millis(match self.phase {
             Phase::Faults => self.rng.pick(&[5, 300, 3_000, 3_600_000, 3_600_000]),
             _ => 3_600_000,
@@ -146,7 +153,7 @@ impl World {
             .propose(node, &program.calls, &proposal, time);
         let (call, open) = made.unwrap_or_else(|error| panic!("a command is invalid: {error}"));
         program.open.push(Open::Proposal(time, open));
-        self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+        self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
     }
 
     fn take_results(&mut self) -> Result<(), Violation> {
@@ -179,7 +186,7 @@ impl World {
             Err(_) => &mut self.stats.refused_proposals,
         } += 1;
         self.stats.acknowledged = self.stats.proposals;
-        if let (Ok(_), Phase::Lull { since, first }) = (result, self.phase)
+        if let (Ok(_), Phase::Quiet { since, first }) = (result, self.phase)
             && time > crate::world::clocks::true_wall_ms(since)
         {
             self.newest_acknowledged = Some(first);
@@ -226,7 +233,7 @@ impl World {
         running: &mut Running,
         input: AgentInput,
     ) {
-        // A stray has no agent.
+        // A stray process has no agent.
         let Some(Embedded { agent, senders, .. }) = &mut running.embedded else {
             return;
         };
@@ -237,9 +244,9 @@ impl World {
         match input {
             AgentInput::Call(call) => agent.on_call(now, replica, call),
             AgentInput::Request(sender, request) => {
-                self.questions += 1;
-                senders.insert(self.questions, sender);
-                let origin = origin(self.questions, request.api(), 0, now);
+                self.last_request_id += 1;
+                senders.insert(self.last_request_id, sender);
+                let origin = origin(self.last_request_id, request.api(), 0, now);
                 agent.on_request(now, replica, (Lane::Controllers, origin), request, true);
             }
             AgentInput::Response(id, response) => agent.on_response(now, replica, id, response),
@@ -249,8 +256,8 @@ impl World {
         }
     }
 
-    /// The agent's part of a turn.
-    pub(crate) fn turn_agent(
+    /// Runs one iteration of a node's state machine agent and dispatches its output.
+    pub(crate) fn run_agent(
         &mut self,
         node: usize,
         running: &mut Running,
@@ -271,6 +278,7 @@ impl World {
             &mut running.member.replica,
             is_leaving,
         );
+        agent.check_invariants();
         if let Some(reason) = agent.closed() {
             self.on_agent_closed(node, reason)?;
         }
@@ -280,8 +288,10 @@ impl World {
                 *stalls_until = self.now + self.rng.below(if hangs { 16 * S } else { 2 * S });
             }
             let delay = self.scenario.turn.next(&mut self.rng);
-            self.queue
-                .push(self.now + delay, Event::Apply(node, self.nodes[node].life));
+            self.queue.push(
+                self.now + delay,
+                Event::Apply(node, self.nodes[node].incarnation),
+            );
         }
         orders.extend(agent.out.orders.drain(..));
         agent
@@ -290,79 +300,86 @@ impl World {
             .drain(..)
             .for_each(|(forward, _)| self.forward(node, forward));
         for answer in agent.out.answers.drain(..) {
-            let (to, life, id) = senders
+            let (to, incarnation, id) = senders
                 .remove(&answer.origin.connection.number())
                 .expect("a request has one response");
             let Reply::Response(response) = answer.reply else {
                 unreachable!("an agent responds")
             };
-            match self.network.cross_back(self.now, node, to) {
-                Crossing::Arrives(at) => {
-                    self.arrive(at, (to, life), AgentInput::Response(id, Some(response)))
+            match self.network.transmit_back(self.now, node, to) {
+                Delivery::Arrives(at) => self.arrive(
+                    at,
+                    (to, incarnation),
+                    AgentInput::Response(id, Some(response)),
+                ),
+                Delivery::Breaks(at) => {
+                    self.arrive(at, (to, incarnation), AgentInput::Response(id, None))
                 }
-                Crossing::Breaks(at) => self.arrive(at, (to, life), AgentInput::Response(id, None)),
-                Crossing::Vanishes => {}
+                Delivery::Vanishes => {}
             }
         }
         Ok(())
     }
 
-    fn arrive(&mut self, at: Nanos, (node, life): (usize, u64), input: AgentInput) {
+    fn arrive(&mut self, at: Nanos, (node, incarnation): (usize, u64), input: AgentInput) {
         self.queue.push(
             at,
             Event::Arrives {
                 node,
-                life: Some(life),
+                incarnation: Some(incarnation),
                 input: Input::Agent(Box::new(input)),
             },
         );
     }
 
     fn forward(&mut self, node: usize, forward: Forward) {
-        let (to, life, id) = (
-            self.place_of(&forward.leader.endpoint),
-            self.nodes[node].life,
+        let (to, incarnation, id) = (
+            self.index_of_endpoint(&forward.leader.endpoint),
+            self.nodes[node].incarnation,
             forward.id,
         );
         let is_there = self.reach(to, &forward.leader.endpoint) == Reach::Node
             && self.nodes[to].running.is_some()
             && self.nodes[to].refuses_until <= self.now;
-        match self.network.cross(self.now, node, to) {
-            Crossing::Arrives(at) if is_there => {
-                let given_up_at = self.now + CONNECTION_PATIENCE;
+        match self.network.transmit(self.now, node, to) {
+            Delivery::Arrives(at) if is_there => {
+                let given_up_at = self.now + CONNECTION_TIMEOUT;
                 let last = self.program().arrivals.entry((node, to)).or_default();
                 let in_order = at.max(*last + 1);
                 *last = in_order.min(given_up_at);
-                // A copy stands for a request on a connection that its sender has given up.
+                // A duplicate models a request on a connection that the sender has abandoned.
                 for at in [Some(in_order), self.network.copy_of_session(at)]
                     .into_iter()
                     .flatten()
                 {
                     self.arrive(
                         at,
-                        (to, self.nodes[to].life),
-                        AgentInput::Request((node, life, id), forward.request.clone()),
+                        (to, self.nodes[to].incarnation),
+                        AgentInput::Request((node, incarnation, id), forward.request.clone()),
                     );
                 }
             }
-            Crossing::Arrives(at) | Crossing::Breaks(at) => {
-                self.arrive(at, (node, life), AgentInput::Response(id, None))
+            Delivery::Arrives(at) | Delivery::Breaks(at) => {
+                self.arrive(at, (node, incarnation), AgentInput::Response(id, None))
             }
-            Crossing::Vanishes => {}
+            Delivery::Vanishes => {}
         }
     }
 
-    /// The state of a node takes the orders that wait.
-    pub(crate) fn run_state(&mut self, node: usize, life: u64) -> Result<(), Violation> {
+    /// Executes the work that is queued for a node's state machine, unless it is stalled.
+    pub(crate) fn run_state(&mut self, node: usize, incarnation: u64) -> Result<(), Violation> {
         self.follow_reference()?;
         let place = &mut self.nodes[node];
-        let running = place.running.as_mut().filter(|_| place.life == life);
+        let running = place
+            .running
+            .as_mut()
+            .filter(|_| place.incarnation == incarnation);
         let Some(embedded) = running.and_then(|running| running.embedded.as_mut()) else {
             return Ok(());
         };
         if self.now < embedded.stalls_until && self.phase == Phase::Faults {
             self.queue
-                .push(self.now + 50 * MS, Event::Apply(node, life));
+                .push(self.now + 50 * MS, Event::Apply(node, incarnation));
             return Ok(());
         }
         let (subject, mut reports) = (
@@ -370,7 +387,8 @@ impl World {
             Vec::new(),
         );
         for order in embedded.orders.drain(..) {
-            // A disk that fails in the middle of a restore would look like a fault of the state.
+            // Restore from a fault-free copy of the disk, because a disk failure would look like a
+            // bug in the state machine.
             let image = order.is_load().then(|| place.disk.duplicate());
             image.iter().for_each(|image| {
                 image.revive();
@@ -383,12 +401,13 @@ impl World {
             reports.extend(report);
         }
         if !reports.is_empty() {
-            self.give(node, Input::Agent(Box::new(AgentInput::Reports(reports))));
+            self.deliver(node, Input::Agent(Box::new(AgentInput::Reports(reports))));
         }
         Ok(())
     }
 
-    /// Whether all proposals have their results, and all states have the whole log.
+    /// Returns whether all proposals have completed and all running state machines have applied the
+    /// whole committed log.
     pub(crate) fn are_states_settled(&self) -> bool {
         let Some(program) = &self.program else {
             return true;

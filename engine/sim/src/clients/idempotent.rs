@@ -1,10 +1,12 @@
-//! Idempotent producers that send blindly: up to five batches under way, in an order that the
-//! network does not keep, and all of them again, to whomever, whenever one is refused or no
-//! response comes. Each must be in the log once, in the order in which they were made.
+//! Idempotent producers that retry aggressively.
+//!
+//! Each producer has up to five batches in flight, which the network may reorder. After a rejection
+//! or a timeout it resends all of them, possibly to another node. Each batch must appear in the log
+//! exactly once, in the order of creation.
 
 use crate::checkers::OpId;
 use crate::clients::workload::Idempotent;
-use crate::clients::workload::{Pace, Told};
+use crate::clients::workload::{Pace, ProduceOutcome};
 use crate::mutant::Mutant;
 use crate::world::node::Input;
 use crate::world::queue::{MS, Nanos};
@@ -12,11 +14,11 @@ use crate::world::{Event, World};
 use quorate_storage::{BATCHES_KEPT, sequence_after};
 use std::collections::VecDeque;
 
-/// How long it waits for responses before it sends everything again.
-const PATIENCE: Nanos = 300 * MS;
-/// Of 1000 times that it sends, those when the network changes the order.
+/// The timeout after which a producer resends all unacknowledged batches.
+const REQUEST_TIMEOUT: Nanos = 300 * MS;
+/// The probability, per mille, that batches sent together are reordered.
 const SHUFFLED_PER_MILLE: u64 = 50;
-/// Before it sends again what was refused.
+/// The minimum and maximum backoff before rejected batches are resent.
 const RETRY: (Nanos, Nanos) = (2 * MS, 100 * MS);
 
 impl World {
@@ -29,7 +31,7 @@ impl World {
                 producer_id: 7_000 + i64::try_from(index).unwrap_or(0),
                 producer_epoch: 0,
                 next_sequence: 0,
-                under_way: VecDeque::new(),
+                in_flight: VecDeque::new(),
                 asked_at: 0,
                 is_waking: true,
                 pace: Pace::new(self.pace_of_all(), wakes_at),
@@ -50,7 +52,7 @@ impl World {
     pub(crate) fn sweep_idempotent(&mut self) {
         for index in 0..self.idempotent.len() {
             let producer = &self.idempotent[index];
-            if !producer.is_at_rest() && self.now >= producer.asked_at + PATIENCE {
+            if !producer.is_idle() && self.now >= producer.asked_at + REQUEST_TIMEOUT {
                 self.wake_idempotent(index, 0);
             }
         }
@@ -62,16 +64,16 @@ impl World {
         let begins_anew = self.rng.chance(20);
         let fresh = self.rng.index(BATCHES_KEPT) + 1;
         let producer = &mut self.idempotent[index];
-        if begins_anew && producer.under_way.is_empty() {
+        if begins_anew && producer.in_flight.is_empty() {
             producer.producer_epoch += 1;
             producer.next_sequence = 0;
         }
         if !producer.is_done {
-            for _ in producer.under_way.len()..fresh {
+            for _ in producer.in_flight.len()..fresh {
                 self.make_numbered(index);
             }
         }
-        let mut batches: Vec<_> = self.idempotent[index].under_way.iter().cloned().collect();
+        let mut batches: Vec<_> = self.idempotent[index].in_flight.iter().cloned().collect();
         if self.rng.chance(SHUFFLED_PER_MILLE) && !batches.is_empty() {
             let first = self.rng.index(batches.len());
             batches.rotate_left(first);
@@ -79,9 +81,9 @@ impl World {
         let node = self.idempotent[index].target;
         for produced in batches {
             if self.nodes[node].running.is_some() {
-                self.give(node, Input::Produce(produced));
+                self.deliver(node, Input::Produce(produced));
             } else {
-                self.tell_idempotent(index, produced.op, Told::NotLeader(None));
+                self.notify_idempotent(index, produced.op, ProduceOutcome::NotLeader(None));
             }
         }
     }
@@ -96,7 +98,7 @@ impl World {
             producer.next_sequence,
         );
         let produced = match self.scenario.mutant {
-            // As if the leader did not look at the numbers.
+            // Omitting the sequence numbers has the same effect as a leader that ignores them.
             Some(Mutant::SequencesIgnored) => self.batches.next(client, timestamp),
             _ => self.batches.next_numbered(client, timestamp, numbers),
         };
@@ -107,26 +109,28 @@ impl World {
         let states = &mut self.checkers.states;
         states.on_sent(produced.content, &produced.batch);
         self.checkers.history.on_sent(self.now, produced.content);
-        producer.under_way.push_back(produced);
+        producer.in_flight.push_back(produced);
     }
 
-    pub(crate) fn tell_idempotent(&mut self, index: usize, op: OpId, told: Told) {
-        let under_way = &mut self.idempotent[index].under_way;
-        let Some(place) = under_way.iter().position(|produced| produced.op == op) else {
+    pub(crate) fn notify_idempotent(&mut self, index: usize, op: OpId, outcome: ProduceOutcome) {
+        let in_flight = &mut self.idempotent[index].in_flight;
+        let Some(place) = in_flight.iter().position(|produced| produced.op == op) else {
             return;
         };
-        match told {
-            Told::Committed => {
-                under_way.remove(place);
-                if self.idempotent[index].is_at_rest() {
+        match outcome {
+            ProduceOutcome::Committed => {
+                in_flight.remove(place);
+                if self.idempotent[index].is_idle() {
                     let pause = self.idempotent[index].pace.next(self.now, &mut self.rng);
                     self.wake_idempotent(index, pause);
                 }
                 return;
             }
-            Told::Again => {}
-            Told::Unknown => self.idempotent[index].target = self.next_target(None),
-            Told::NotLeader(leader) => self.idempotent[index].target = self.next_target(leader),
+            ProduceOutcome::Again => {}
+            ProduceOutcome::Unknown => self.idempotent[index].target = self.next_target(None),
+            ProduceOutcome::NotLeader(leader) => {
+                self.idempotent[index].target = self.next_target(leader)
+            }
         }
         let pause = self.rng.between(RETRY.0, RETRY.1);
         self.wake_idempotent(index, pause);

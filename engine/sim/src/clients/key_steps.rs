@@ -1,4 +1,4 @@
-//! Takes the requests of the clients in `key_clients.rs` to a node, and checks the responses.
+//! Sends the requests of the clients in `key_clients.rs` and checks the responses.
 
 use crate::checkers::{KeyAt, Keys, Violation};
 use crate::clients::change::Change;
@@ -17,14 +17,15 @@ use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
 use quorate_wire::produce::ProducePartitionResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-/// Their connections, one for each request.
+/// The client loop that serves key reads and conditional writes, with one connection per request.
 pub(crate) const KEY_CLIENTS: Lane = Lane::Loop(2);
 
-/// Other producers have lower ids.
+/// The first producer id of the conditional writers. All other producers have lower ids.
 const FIRST_PRODUCER_ID: i64 = 1 << 30;
 
 impl World {
-    /// The operator switches conditions on, in some runs late, and again after `delete`.
+    /// Occasionally asks the leader to enable conditional writes if they are off, as they are after
+    /// the `delete` policy. Depending on the seed, the first request is delayed by up to 40 s.
     pub(crate) fn ask_for_conditions(&mut self) {
         let Some(leader) = self.leader().map(|leader| &self.nodes[leader]) else {
             return;
@@ -45,7 +46,7 @@ impl World {
         self.clients.iter().all(|client| client.is_done)
     }
 
-    /// One of the clients sends a request to this node.
+    /// Sends a key read or a conditional write to `node`.
     pub(crate) fn step_keys(&mut self, node: usize, running: &mut Running) {
         if self.are_clients_done() || running.member.replica.key_report().is_none() {
             return;
@@ -69,12 +70,12 @@ impl World {
                     )
                 }
             };
-        self.questions += 1;
+        self.last_request_id += 1;
         self.key_clients
             .requests
-            .extend(awaited.map(|awaited| (self.questions, awaited)));
+            .extend(awaited.map(|awaited| (self.last_request_id, awaited)));
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(self.questions, request.api(), version, now);
+        let origin = origin(self.last_request_id, request.api(), version, now);
         running
             .member
             .on_client_request(now, KEY_CLIENTS, origin, request);
@@ -152,7 +153,8 @@ impl World {
     ) -> Result<(), Violation> {
         self.stats.key_reads += 1;
         let found = response.value.as_ref().map(|_| response.offset);
-        // The range is empty unless the end of the response lies within the request.
+        // The range is empty unless `response.end` was the committed end at some point during the
+        // request.
         let (from, to) = (
             since.max(response.end),
             response.end.min(self.checkers.committed.log().end()),
@@ -204,7 +206,7 @@ impl World {
                 acknowledged.on_refused(produced.op, produced.content);
                 self.see_key((expected.0, failed.actual), since, committed.end())?;
             }
-            // Conditions were switched off. An earlier attempt may be in the log.
+            // Conditional writes were disabled. An earlier attempt may be in the log.
             (ErrorCode::POLICY_VIOLATION, _) => {}
             (
                 ErrorCode::NOT_LEADER_OR_FOLLOWER

@@ -1,5 +1,5 @@
-//! A client that asks for the latest offset with ListOffsets. It asks every node that claims to
-//! lead, so a replaced leader gets requests for as long as it believes in its leadership.
+//! A client that queries the latest offset with ListOffsets. It queries every node that claims to
+//! lead, so a deposed leader receives requests until it steps down.
 
 use crate::checkers::Violation;
 use crate::world::World;
@@ -12,14 +12,15 @@ use quorate_wire::list_offsets::{
     ListOffsetsTopic,
 };
 
-/// Of 1000 sweeps, those with a request to the newest leader, and to a node that does not lead.
+/// The probability, per mille, that a periodic sweep queries the current leader.
 const LEADER_PER_MILLE: u64 = 300;
+/// The probability, per mille, that a periodic sweep queries a node that is not a leader.
 const OTHER_PER_MILLE: u64 = 10;
 
 const VERSION: i16 = 9;
 
 impl World {
-    /// Sends the requests of one sweep.
+    /// Queries all deposed leaders, and randomly chosen other nodes, for the latest offset.
     pub(crate) fn ask_for_latest(&mut self) {
         let newest = self.leader();
         for node in 0..self.scenario.nodes() {
@@ -32,16 +33,16 @@ impl World {
                 _ => OTHER_PER_MILLE,
             };
             if self.rng.chance(per_mille) {
-                self.questions += 1;
-                let (question, known) = (self.questions, self.checkers.reads.known());
-                running.latest.insert(question, known);
-                self.give(node, Input::Latest(question));
+                self.last_request_id += 1;
+                let (request_id, known) = (self.last_request_id, self.checkers.reads.known());
+                running.latest.insert(request_id, known);
+                self.deliver(node, Input::Latest(request_id));
             }
         }
     }
 
-    /// A node takes such a request.
-    pub(crate) fn list_latest(&mut self, node: usize, running: &mut Running, question: u64) {
+    /// Delivers a ListOffsets request for the latest offset to a node.
+    pub(crate) fn list_latest(&mut self, node: usize, running: &mut Running, request_id: u64) {
         let partition = ListOffsetsPartition {
             timestamp: LATEST_TIMESTAMP,
             ..Default::default()
@@ -56,7 +57,7 @@ impl World {
             ..Default::default()
         };
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(question, quorate_wire::ApiKey::ListOffsets, VERSION, now);
+        let origin = origin(request_id, quorate_wire::ApiKey::ListOffsets, VERSION, now);
         let member = &mut running.member;
         member.on_client_request(now, CONSUMERS, origin, request.into());
     }
@@ -65,10 +66,10 @@ impl World {
         &mut self,
         node: usize,
         running: &mut Running,
-        question: u64,
+        request_id: u64,
         response: &ListOffsetsResponse,
     ) -> Result<(), Violation> {
-        let known = running.latest.remove(&question);
+        let known = running.latest.remove(&request_id);
         let known = known.expect("a request has one response");
         let (listed, id) = (&response.topics[0].partitions[0], id_of(node));
         match listed.error_code {

@@ -1,7 +1,7 @@
-//! A consumer that joins a group, commits, and leaves it again, while an outsider tries to delete
-//! the group. Once it has its assignment, no leader may forget it.
+//! A consumer that repeatedly joins a group, commits offsets and leaves, while another client tries
+//! to delete the group. Once the consumer has its assignment, no leader may forget it.
 //!
-//! Each life of the consumer has a group of its own, so a lost response causes no rebalance.
+//! Each join uses a new group, so a lost response causes no rebalance.
 
 use crate::world::setup::TOPIC;
 use bytes::Bytes;
@@ -14,26 +14,26 @@ use quorate_wire::leave_group::LeaveGroupRequest;
 use quorate_wire::offset_commit::{OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic};
 use quorate_wire::sync_group::{MemberAssignment, SyncGroupRequest};
 
-/// Only a long jump of a clock lets such a session end.
+/// The session timeout, which is so long that only a large clock jump can expire a session.
 const SESSION_MS: i32 = 1_800_000;
 
-/// Requests of one life of the consumer.
-const LIFE_REQUESTS: u64 = 48;
+/// The number of requests after which the consumer leaves its group and starts over.
+const REQUESTS_PER_JOIN: u64 = 48;
 
-/// The consumer.
+/// A simulated member of a consumer group.
 #[derive(Debug, Default)]
 pub(crate) struct GroupMember {
-    /// Counts its requests. Only the response to the last one matters.
+    /// The number of requests sent. Only the response to the latest request is processed.
     pub(crate) requests: u64,
     group: String,
-    /// Its id and generation.
+    /// The member id and generation, once the consumer has joined.
     pub(crate) joined: Option<(String, i32)>,
-    /// The epoch of the leader that gave it its assignment.
+    /// The epoch of the leader that sent the consumer its assignment.
     pub(crate) assigned_in: Option<Epoch>,
 }
 
 impl GroupMember {
-    /// A monotonic clock jumps ahead. If that may end the session, the next life begins.
+    /// Abandons the membership if a forward clock jump of `ms` might expire the session.
     pub(crate) fn on_clock_jump(&mut self, ms: i64) {
         if ms > i64::from(SESSION_MS) / 100 {
             self.requests += 1;
@@ -48,7 +48,7 @@ impl GroupMember {
             return self.join();
         };
         let group_id = self.group.clone();
-        if self.requests.is_multiple_of(LIFE_REQUESTS) {
+        if self.requests.is_multiple_of(REQUESTS_PER_JOIN) {
             (self.joined, self.assigned_in) = (None, None);
             return LeaveGroupRequest {
                 group_id,

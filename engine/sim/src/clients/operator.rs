@@ -1,5 +1,5 @@
-//! The requests of the operator. They go through the client service of the leader, like those of
-//! `quorate quorum`. `voters.rs` and `policies.rs` decide what the operator wants.
+//! Sends the operator's requests through the leader's client service, as `quorate quorum` does.
+//! `faults/voters.rs` and `faults/policies.rs` choose the changes.
 
 use crate::clients::change::{Change, refusal_in};
 use crate::faults::releases::FIXED_VOTERS_ONLY;
@@ -10,13 +10,14 @@ use crate::world::setup::origin;
 use quorate_wire::ApiResponse;
 
 impl World {
-    /// Sends a request to the leader, if there is one. Gives up earlier requests of the same kind.
+    /// Sends a change to the leader, if there is one, and abandons earlier requests of the same
+    /// kind.
     pub(crate) fn ask(&mut self, change: Change) {
         let Some(leader) = self.leader() else {
             return;
         };
         if self.nodes[leader].older_release == Some(FIXED_VOTERS_ONLY) {
-            // It knows no such request.
+            // This release does not support these requests.
             return;
         }
         let running = self.nodes[leader].running.as_mut().expect("it leads");
@@ -26,16 +27,16 @@ impl World {
         let earlier: Vec<u64> = earlier.map(|(number, _)| *number).collect();
         self.trace
             .say(self.now, leader, format_args!("is asked: {change:?}"));
-        self.questions += 1;
-        running.changes.insert(self.questions, change);
+        self.last_request_id += 1;
+        running.changes.insert(self.last_request_id, change);
         for number in earlier {
             let lane = OPERATOR;
-            self.give(leader, Input::HangUp { lane, number });
+            self.deliver(leader, Input::HangUp { lane, number });
         }
-        self.give(leader, Input::Change(self.questions));
+        self.deliver(leader, Input::Change(self.last_request_id));
     }
 
-    /// A node takes a request of the operator.
+    /// Delivers an operator's request to a node's client service.
     pub(crate) fn take_change(&mut self, node: usize, running: &mut Running, number: u64) {
         let (api, request) = running.changes[&number].request();
         let now = self.nodes[node].clocks(self.now);

@@ -1,9 +1,9 @@
-//! Lets consumers act: each reads on from where it was, from whom it believes to lead, and goes
-//! back to a random place now and then. What it is shown must be committed.
+//! Drives the consumers. Each one reads sequentially from the node that it believes to be the
+//! leader, and occasionally seeks to a random offset. Everything it receives must be committed.
 
 use crate::checkers::{Violation, entries_of};
 use crate::clients::slow_reader::SLOW_READER;
-use crate::clients::workload::{Reader, ReaderTold};
+use crate::clients::workload::{FetchOutcome, Reader};
 use crate::world::node::Input;
 use crate::world::queue::{MS, Nanos};
 use crate::world::service::CONSUMERS;
@@ -13,9 +13,9 @@ use bytes::Bytes;
 use quorate_format::batches;
 use quorate_raft::Offset;
 
-/// A reader that hears nothing for so long asks somebody else.
-const PATIENCE: Nanos = 800 * MS;
-/// Between two questions of a reader.
+/// The request timeout after which a reader tries another node.
+const REQUEST_TIMEOUT: Nanos = 800 * MS;
+/// The minimum and maximum delay between a reader's requests.
 const READ_PAUSE: (Nanos, Nanos) = (20 * MS, 200 * MS);
 
 impl World {
@@ -26,7 +26,7 @@ impl World {
             self.readers.push(Reader {
                 target,
                 position: Offset(0),
-                question: 0,
+                request_id: 0,
                 asked_at: None,
             });
             self.queue.push(at, Event::Reader(reader));
@@ -37,14 +37,14 @@ impl World {
         for reader in 0..self.readers.len() {
             let Reader {
                 target,
-                question,
+                request_id,
                 asked_at,
                 ..
             } = self.readers[reader];
-            if asked_at.is_some_and(|at| self.now >= at + PATIENCE) {
-                let (lane, number) = (CONSUMERS, question);
-                self.give(target, Input::HangUp { lane, number });
-                self.tell_reader(reader, question, ReaderTold::NotLeader(None));
+            if asked_at.is_some_and(|at| self.now >= at + REQUEST_TIMEOUT) {
+                let (lane, number) = (CONSUMERS, request_id);
+                self.deliver(target, Input::HangUp { lane, number });
+                self.notify_reader(reader, request_id, FetchOutcome::NotLeader(None));
             }
         }
     }
@@ -53,39 +53,39 @@ impl World {
         if reader != SLOW_READER && self.rng.chance(3) {
             self.jump(reader);
         }
-        self.questions += 1;
-        let question = self.questions;
-        self.readers[reader].question = question;
+        self.last_request_id += 1;
+        let request_id = self.last_request_id;
+        self.readers[reader].request_id = request_id;
         self.readers[reader].asked_at = Some(self.now);
         let Reader {
             target, position, ..
         } = self.readers[reader];
         if self.nodes[target].running.is_some() {
-            let (reader, from) = ((reader, question), position);
-            self.give(target, Input::Consume { reader, from });
+            let (reader, from) = ((reader, request_id), position);
+            self.deliver(target, Input::Consume { reader, from });
         } else {
-            self.tell_reader(reader, question, ReaderTold::NotLeader(None));
+            self.notify_reader(reader, request_id, FetchOutcome::NotLeader(None));
         }
     }
 
-    /// Lets a reader go on at a random committed offset.
+    /// Moves a reader to a random committed offset.
     fn jump(&mut self, reader: usize) {
         let end = self.checkers.committed.log().end().0.unsigned_abs();
         let offset = i64::try_from(self.rng.below(end)).unwrap_or(0);
         self.readers[reader].position = Offset(offset);
     }
 
-    /// Whether a reader still waits for the response to this question.
-    pub(crate) fn is_waiting(&self, reader: usize, question: u64) -> bool {
-        self.readers[reader].question == question && self.readers[reader].asked_at.is_some()
+    /// Returns whether a reader is still waiting for the response to request number `request_id`.
+    pub(crate) fn is_waiting(&self, reader: usize, request_id: u64) -> bool {
+        self.readers[reader].request_id == request_id && self.readers[reader].asked_at.is_some()
     }
 
-    /// A node says that its log begins at `start`, behind the offset `from` of a reader. The reader
-    /// begins again there.
-    pub(crate) fn throw_out(
+    /// Handles an out-of-range response to a read at `from`. Checks that retention allows the log
+    /// to begin at `start`, and moves the reader there.
+    pub(crate) fn on_offset_out_of_range(
         &mut self,
         node: usize,
-        (reader, question): (usize, u64),
+        (reader, request_id): (usize, u64),
         from: Offset,
         start: Offset,
     ) -> Result<(), Violation> {
@@ -96,45 +96,47 @@ impl World {
             let node = id_of(node);
             return Err(Violation::ReaderThrownOut { node, offset: from });
         }
-        if reader == SLOW_READER && self.is_waiting(reader, question) {
+        if reader == SLOW_READER && self.is_waiting(reader, request_id) {
             self.begin_pass(start);
         }
-        self.tell_reader(reader, question, ReaderTold::Records(start, None));
+        self.notify_reader(reader, request_id, FetchOutcome::Records(start, None));
         Ok(())
     }
 
-    /// A reader gets a response, unless it has given up waiting.
-    pub(crate) fn tell_reader(&mut self, reader: usize, question: u64, told: ReaderTold) {
-        if !self.is_waiting(reader, question) {
+    /// Delivers a response to a reader and schedules its next request, unless the request has timed
+    /// out.
+    pub(crate) fn notify_reader(&mut self, reader: usize, request_id: u64, outcome: FetchOutcome) {
+        if !self.is_waiting(reader, request_id) {
             return;
         }
         self.readers[reader].asked_at = None;
         let mut pause = self.rng.between(READ_PAUSE.0, READ_PAUSE.1);
-        match told {
-            ReaderTold::Records(end, other) => {
+        match outcome {
+            FetchOutcome::Records(end, other) => {
                 self.readers[reader].position = end;
                 pause = other.unwrap_or(pause);
             }
-            ReaderTold::Nothing => {}
-            ReaderTold::NotLeader(leader) => {
+            FetchOutcome::Nothing => {}
+            FetchOutcome::NotLeader(leader) => {
                 self.readers[reader].target = self.next_target(leader);
             }
         }
         self.queue.push(self.now + pause, Event::Reader(reader));
     }
 
-    /// Shows records to a reader: they must be committed, and begin where it asked.
+    /// Delivers fetched records to a reader, after checking that they are committed and continue
+    /// from the requested offset.
     pub(crate) fn show(
         &mut self,
         node: usize,
-        (reader, question): (usize, u64),
+        (reader, request_id): (usize, u64),
         from: Offset,
         records: &Bytes,
     ) -> Result<(), Violation> {
         let id = id_of(node);
         let mut entries = entries_of(records).unwrap_or_default();
         if self.scenario.has_rules() {
-            self.see_through_fillers(&mut entries, records);
+            self.resolve_fillers(&mut entries, records);
         }
         let mut end = from;
         self.checkers.states.follow(self.checkers.committed.log());
@@ -145,7 +147,7 @@ impl World {
                 && let Ok((header, range)) = found
                 && self.checkers.kept.is_compacted()
             {
-                // Out of a snapshot, or the first behind one.
+                // The batch comes from a snapshot, or is the first one after a snapshot.
                 let states = &self.checkers.states;
                 end = match entry.is_control {
                     true => {
@@ -183,9 +185,9 @@ impl World {
             numbers.0,
             numbers.1,
         );
-        let is_slow = reader == SLOW_READER && self.is_waiting(reader, question);
+        let is_slow = reader == SLOW_READER && self.is_waiting(reader, request_id);
         let pause = is_slow.then(|| self.apply(from, end, records)).flatten();
-        self.tell_reader(reader, question, ReaderTold::Records(end, pause));
+        self.notify_reader(reader, request_id, FetchOutcome::Records(end, pause));
         Ok(())
     }
 }

@@ -1,5 +1,5 @@
-//! A slow reader of a compacted log. It reads the beginning of the log, stalls, and then hurries to
-//! the end. There its map is checked, and it begins again.
+//! A slow reader of a compacted log. It reads the start of the log, stalls, and then catches up
+//! quickly. At the end of the log its key-value map is checked, and it starts over.
 
 use crate::checkers::{ReaderMap, Violation};
 use crate::clients::workload::Pass;
@@ -11,11 +11,11 @@ use quorate_raft::Offset;
 /// Index of the slow reader among the readers.
 pub(crate) const SLOW_READER: usize = 0;
 
-/// Bytes of a Fetch after the stall.
-const HURRIED_BYTES: i32 = 64 * 1024;
+/// The Fetch size while the slow reader catches up after its stall.
+const CATCH_UP_BYTES: i32 = 64 * 1024;
 
 impl World {
-    /// The slow reader forgets its map and begins at `start`.
+    /// Clears the slow reader's map and starts a new pass at offset `start`.
     pub(crate) fn begin_pass(&mut self, start: Offset) {
         self.readers[SLOW_READER].position = start;
         self.pass = self.checkers.kept.is_compacted().then(|| Pass {
@@ -25,13 +25,14 @@ impl World {
         });
     }
 
-    /// Bytes that the slow reader asks for, if it hurries.
-    pub(crate) fn hurried_bytes(&self, reader: usize) -> Option<i32> {
+    /// Returns the larger Fetch size if `reader` is the slow reader and is catching up.
+    pub(crate) fn catch_up_bytes(&self, reader: usize) -> Option<i32> {
         let pass = self.pass.as_ref().filter(|_| reader == SLOW_READER)?;
-        (pass.before_stall == 0).then_some(HURRIED_BYTES)
+        (pass.before_stall == 0).then_some(CATCH_UP_BYTES)
     }
 
-    /// The slow reader applies the records from `from` to `end`. Returns its pause.
+    /// Applies the records in `from..end` to the slow reader's map. Returns the delay before its
+    /// next request.
     pub(crate) fn apply(&mut self, from: Offset, end: Offset, records: &[u8]) -> Option<Nanos> {
         let pass = self.pass.as_mut()?;
         let asked_at = self.readers[SLOW_READER].asked_at?;
@@ -54,7 +55,8 @@ impl World {
         })
     }
 
-    /// A response says that the log ends at `end`. The slow reader has finished if it is there.
+    /// Checks the slow reader's map and starts a new pass if the reader has reached the log end
+    /// `end`.
     pub(crate) fn maybe_finish_pass(&mut self, end: Offset) -> Result<(), Violation> {
         let position = self.readers[SLOW_READER].position;
         let Some(pass) = &self.pass else {

@@ -1,8 +1,8 @@
-//! Producers and consumers: what they ask, whom they believe to lead, what they were told.
+//! The state of producers and consumers, and the generator of their batches.
 //!
-//! A producer has one batch under way, sends it once, and waits for the response or gives up. It
-//! wants to send at a certain pace, and catches up with it when it was held up. A consumer reads on
-//! from where it was, and starts again at a random place now and then.
+//! A plain producer has one batch in flight, sends it once, and waits for the response or a
+//! timeout. It aims for a fixed average rate, and catches up after a delay. A consumer reads
+//! sequentially and occasionally seeks to a random offset.
 
 use crate::checkers::{KeyAt, OpId, ReaderMap, content_of};
 use crate::rng::Rng;
@@ -12,103 +12,104 @@ use quorate_format::{BatchBuilder, BatchHeader, Condition, NewRecord};
 use quorate_raft::{NodeId, Offset};
 use std::collections::VecDeque;
 
-/// A batch on its way to a node.
+/// A generated client batch and the metadata that the checkers need.
 #[derive(Clone, Debug)]
 pub struct Produced {
-    /// Index of who made it.
+    /// The index of the producer that created the batch.
     pub client: usize,
-    /// Its name.
+    /// The unique id of the batch.
     pub op: OpId,
-    /// Its bytes.
+    /// The encoded batch.
     pub batch: Bytes,
-    /// How many records it holds.
+    /// The number of records in the batch.
     pub records: u32,
-    /// [`content_of`] it.
+    /// The content hash of the batch, as computed by [`content_of`].
     pub content: u64,
 }
 
-/// What a producer is told.
+/// The outcome of a Produce request, as the producer sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum ProduceOutcome {
     Committed,
-    /// Nothing was appended; this is the leader as far as the node knows.
+    /// Nothing was appended because the node is not the leader. Holds the leader's id, if known.
     NotLeader(Option<NodeId>),
-    /// Nothing was appended, and the same node may take it later.
+    /// Nothing was appended, but a retry on the same node may succeed.
     Again,
-    /// The leadership ended first: it may be committed or not.
+    /// The batch may or may not be committed, because the leader changed or the request timed out.
     Unknown,
 }
 
-/// What a reader is told.
+/// The outcome of a Fetch request, as the reader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReaderTold {
-    /// Records up to here (exclusive), and the pause after them if it is not the usual one.
+pub(crate) enum FetchOutcome {
+    /// The offset to read next, and an optional override of the delay before the next request.
     Records(Offset, Option<Nanos>),
-    /// Nothing there (yet).
+    /// No records are available yet.
     Nothing,
-    /// Ask another node, this one if known.
+    /// The reader should try another node. Holds the leader's id, if known.
     NotLeader(Option<NodeId>),
 }
 
 /// An idempotent producer.
 #[derive(Debug)]
 pub(crate) struct Idempotent {
-    /// Index of the node that it takes for the leader.
+    /// The index of the node that the producer believes to be the leader.
     pub(crate) target: usize,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) next_sequence: i32,
-    /// Batches without a response that counts, in order; at most [`BATCHES_KEPT`].
-    pub(crate) under_way: VecDeque<Produced>,
-    /// When it sent them last.
+    /// The unacknowledged batches in sequence order, at most [`BATCHES_KEPT`].
+    pub(crate) in_flight: VecDeque<Produced>,
+    /// The time at which the producer last sent its batches.
     pub(crate) asked_at: Nanos,
-    /// It is about to send them, or new ones.
+    /// Whether the producer's next send is already scheduled.
     pub(crate) is_waking: bool,
     pub(crate) pace: Pace,
     pub(crate) is_done: bool,
 }
 
 impl Idempotent {
-    /// Whether it waits for nothing.
-    pub(crate) fn is_at_rest(&self) -> bool {
-        self.under_way.is_empty()
+    /// Returns whether all of the producer's batches are acknowledged.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.in_flight.is_empty()
     }
 
-    /// It makes nothing new from now on, and goes on sending what is under way.
+    /// Stops creating batches. Unacknowledged batches are still retried.
     pub(crate) fn stop(&mut self) {
         self.is_done = true;
     }
 }
 
-/// A producer.
+/// A non-idempotent producer with at most one batch in flight.
 #[derive(Debug)]
 pub(crate) struct Client {
-    /// Index of the node that it takes for the leader.
+    /// The index of the node that the producer believes to be the leader.
     pub(crate) target: usize,
-    /// Its batch under way.
+    /// The batch in flight, if any.
     pub(crate) waits_for: Option<OpId>,
-    /// When it sent that.
+    /// The time at which the latest batch was sent.
     pub(crate) asked_at: Nanos,
     pub(crate) pace: Pace,
-    /// It sends nothing new.
+    /// Whether the producer has stopped creating batches.
     pub(crate) is_done: bool,
 }
 
-/// When a producer wants to send.
+/// A producer's send schedule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
     interval: Nanos,
-    /// Of its next batch.
+    /// The time at which the next batch is due.
     due: Nanos,
 }
 
 impl Pace {
-    /// Batches every `interval` on average, the first at `due`.
+    /// Creates a schedule with one batch per `interval` on average, starting at `due`.
     pub(crate) fn new(interval: Nanos, due: Nanos) -> Self {
         Self { interval, due }
     }
 
-    /// What was due is committed: how long to wait for the next, hardly at all if that is overdue.
+    /// Advances the schedule and returns the delay until the next batch, which is at most 1 ms if
+    /// the producer is behind.
     pub(crate) fn next(&mut self, now: Nanos, rng: &mut Rng) -> Nanos {
         self.due += rng.between(0, 2 * self.interval);
         self.due.saturating_sub(now).max(rng.between(US, MS))
@@ -119,11 +120,11 @@ impl Pace {
 #[derive(Debug)]
 pub(crate) struct Reader {
     pub(crate) target: usize,
-    /// The next offset that it wants.
+    /// The next offset to fetch.
     pub(crate) position: Offset,
-    /// Its last question: a response to another one comes too late.
-    pub(crate) question: u64,
-    /// When it asked that, while it waits for a response.
+    /// The number of the latest request. Responses to earlier requests are ignored.
+    pub(crate) request_id: u64,
+    /// The time at which the pending request was sent, if there is one.
     pub(crate) asked_at: Option<Nanos>,
 }
 
@@ -131,68 +132,74 @@ pub(crate) struct Reader {
 #[derive(Debug, Default)]
 pub(crate) struct Pass {
     pub(crate) map: ReaderMap,
-    /// Responses with records that are left before the stall.
+    /// The number of non-empty responses left until the reader stalls.
     pub(crate) before_stall: u64,
-    /// Compaction may have removed records for the sake of later ones up to here.
+    /// The offset that the reader must reach before its map is checked, because records that
+    /// compaction removed may have their replacements anywhere below it.
     pub(crate) must_reach: Offset,
 }
 
-/// Keys that are written again and again.
+/// The number of keys that are overwritten repeatedly.
 const KEYS: u64 = 60;
-/// Other keys get one value, and later a tombstone that nothing replaces. So many have a value.
-const PASSING_KEYS: usize = 16;
+/// The maximum number of live short-lived keys. Such a key is written once and later deleted for
+/// good.
+const SHORT_LIVED_KEYS: usize = 16;
 
-/// Makes batches, no two with the same content.
+/// A generator of batches with unique contents.
 #[derive(Debug)]
 pub struct Batches {
     rng: Rng,
     made: u64,
-    /// The passing keys that have a value.
-    passing: Vec<u64>,
+    /// The short-lived keys that have been written but not yet deleted.
+    short_lived: Vec<u64>,
 }
 
 impl Batches {
-    /// None yet.
+    /// Creates a generator that draws from `rng`.
     #[must_use]
     pub fn new(rng: Rng) -> Self {
         Self {
             rng,
             made: 0,
-            passing: Vec::new(),
+            short_lived: Vec::new(),
         }
     }
 
-    /// The name of the next batch.
+    /// Returns the id that the next batch will get.
     pub(crate) fn next_op(&self) -> OpId {
         OpId(self.made)
     }
 
-    /// The key of record `index` of a batch, and whether the record is a tombstone.
+    /// Chooses the key for record `index` of a batch, and whether the record is a tombstone.
     fn key(&mut self, op: OpId, index: u64) -> (u64, bool) {
-        // The first has a value in any case, or the batch might be like another.
+        // The first record always has a value, because the value makes the batch unique.
         if index != 1 || !self.rng.chance(250) {
             return (self.rng.below(KEYS), index > 0 && self.rng.chance(200));
         }
-        if self.passing.len() < PASSING_KEYS {
-            self.passing.push(KEYS + op.0);
+        if self.short_lived.len() < SHORT_LIVED_KEYS {
+            self.short_lived.push(KEYS + op.0);
             return (KEYS + op.0, false);
         }
-        (self.passing.swap_remove(self.rng.index(PASSING_KEYS)), true)
+        (
+            self.short_lived
+                .swap_remove(self.rng.index(SHORT_LIVED_KEYS)),
+            true,
+        )
     }
 
-    /// The next batch of a producer; `timestamp` in ms.
+    /// Generates a batch for the producer `client`. `timestamp` is in ms.
     pub fn next(&mut self, client: usize, timestamp: i64) -> Produced {
-        // Now and then a batch of several blocks of the disk.
+        // Occasionally make the batch span several disk blocks.
         let padding_max = if self.rng.chance(10) { 4_000 } else { 60 };
         self.fill(client, timestamp, padding_max, BatchBuilder::produced())
     }
 
-    /// A batch of several kibibytes.
+    /// Generates a batch that is typically several KiB in size.
     pub(crate) fn next_large(&mut self, client: usize, timestamp: i64) -> Produced {
         self.fill(client, timestamp, 4_000, BatchBuilder::produced())
     }
 
-    /// The next batch of an idempotent producer: id, epoch and first sequence number.
+    /// Generates an idempotent batch with the given producer id, epoch and base sequence number.
     pub fn next_numbered(
         &mut self,
         client: usize,
@@ -203,17 +210,19 @@ impl Batches {
         self.fill(client, timestamp, 60, builder)
     }
 
-    /// A key to read: one that all write, one that is seldom written, or one only for conditions.
+    /// Picks a key to read: a frequently written key, a short-lived key, or a key that only
+    /// conditional writes use.
     pub(crate) fn some_key(&mut self) -> [u8; 8] {
-        let passing = self.passing.get(self.rng.index(4 * PASSING_KEYS));
+        let short_lived = self.short_lived.get(self.rng.index(4 * SHORT_LIVED_KEYS));
         let others = [self.rng.below(KEYS), u64::MAX - self.rng.below(2)];
-        passing
+        short_lived
             .copied()
             .unwrap_or(self.rng.pick(&others))
             .to_be_bytes()
     }
 
-    /// The first batch of a producer's epoch. It sets or deletes a key that has the expected state.
+    /// Generates a batch that sets or deletes a key on condition that the key has the expected
+    /// state. The batch is the first of its producer epoch.
     pub(crate) fn next_conditional(
         &mut self,
         client: usize,

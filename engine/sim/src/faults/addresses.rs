@@ -1,34 +1,37 @@
-//! Nodes that move to other addresses, or advertise an address that nobody reaches.
+//! Faults that move nodes to new addresses or make them advertise an unreachable address.
 //!
-//! Each node also has a name that always leads to it. Bootstrap servers are such names, so they are
-//! right after every move. A start reads the current addresses of fixed voters.
+//! Each node also has a host name that always resolves to it. Bootstrap servers use these names, so
+//! they stay valid after a move. With a static voter set, a node reads the current addresses at
+//! startup.
 
 use crate::checkers::Violation;
 use crate::rng::Rng;
 use crate::world::node::Node;
 use crate::world::queue::{MS, S};
 use crate::world::setup::{NAMES_HOST, id_of};
-use crate::world::{Sequel, World};
+use crate::world::{FollowUp, World};
 use quorate_format::LoggedVoters;
 use quorate_raft::Endpoint;
 
-/// A move adds this to the port. The remainder is the id of the node.
+/// The amount by which a node's port increases on each move. The port modulo this value is the node
+/// id.
 const PORTS_PER_MOVE: u16 = 100;
-/// No packet reaches this host.
+/// An unreachable host name.
 const WRONG_HOST: &str = "nowhere";
 
-/// What happens to a connection to an address.
+/// The outcome of connecting to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// It reaches the host of the node.
+    /// The connection reaches the node's host.
     Node,
     Refused,
     Silence,
 }
 
 impl World {
-    /// The node that an address was given to, or the stray that has taken its place.
-    pub(crate) fn place_of(&self, endpoint: &Endpoint) -> usize {
+    /// Returns the index of the node that `endpoint` was assigned to, or of the stray process that
+    /// has taken over its address.
+    pub(crate) fn index_of_endpoint(&self, endpoint: &Endpoint) -> usize {
         let node = usize::from(endpoint.port % PORTS_PER_MOVE) - 1;
         let stray = self.scenario.nodes();
         let is_taken = self.nodes[stray].running.is_some()
@@ -36,7 +39,8 @@ impl World {
         if is_taken { stray } else { node }
     }
 
-    /// Whether `endpoint` leads to `node`. Half of the other addresses refuse connections.
+    /// Returns the outcome of connecting to `node` at `endpoint`. Half of the wrong addresses
+    /// refuse connections, and the rest never respond.
     pub(crate) fn reach(&self, node: usize, endpoint: &Endpoint) -> Reach {
         if *endpoint == self.nodes[node].address || &*endpoint.host == NAMES_HOST {
             return Reach::Node;
@@ -47,26 +51,26 @@ impl World {
         }
     }
 
-    /// A node reads its configuration before a start.
+    /// Updates a node's configuration with the current addresses before it starts.
     pub(crate) fn read_addresses(&mut self, node: usize) {
         let nodes = self.own_nodes().iter();
         let addresses: Vec<Endpoint> = nodes.map(|node| node.address.clone()).collect();
         let place = &mut self.nodes[node];
-        place.claim.has_names = place.claim.voters.is_empty() || self.stats.moves > 0;
-        place.claim.addresses = addresses;
-        place.claim.endpoint = place.address.clone();
+        place.node_config.has_names = place.node_config.voters.is_empty() || self.stats.moves > 0;
+        place.node_config.addresses = addresses;
+        place.node_config.endpoint = place.address.clone();
         if place.advertises_wrongly {
-            place.claim.endpoint.host = WRONG_HOST.into();
+            place.node_config.endpoint.host = WRONG_HOST.into();
         }
     }
 
-    /// One node, some or all restart at new addresses. Every other node restarts too if its
-    /// configuration needs the new ones.
+    /// Restarts one, some or all nodes at new addresses, and restarts any other node whose
+    /// configuration needs updating. Returns false if the fault must be postponed.
     pub(crate) fn move_nodes(&mut self, first: usize, rng: &mut Rng) -> bool {
-        // Nobody can find a node that has moved and names a wrong address.
+        // A node that has moved and also advertises a wrong address could not be found.
         let is_out = |node: &Node| node.outage.is_some() || node.advertises_wrongly;
         let has_outage = self.own_nodes().iter().any(is_out);
-        if has_outage || self.is_stray_lasting() || self.scenario.has_nameless_processes() {
+        if has_outage || self.is_stray_lasting() || self.scenario.ignores_process_ids() {
             return false;
         }
         self.stop_stray();
@@ -74,7 +78,7 @@ impl World {
         let per_mille = rng.pick(&[0, 500, 1000]);
         for node in 0..self.scenario.nodes() {
             let moves = node == first || rng.chance(per_mille);
-            let is_right = self.nodes[node].claim.has_names && self.knows_logged_voters(node);
+            let is_right = self.nodes[node].node_config.has_names && self.knows_logged_voters(node);
             if moves {
                 self.nodes[node].address.port += PORTS_PER_MOVE;
                 let port = u64::from(self.nodes[node].address.port);
@@ -85,20 +89,21 @@ impl World {
                 self.crash_and_restart(node, rng);
             }
         }
-        self.later(rng.between(100 * MS, 2 * S), Sequel::Lull);
+        self.later(rng.between(100 * MS, 2 * S), FollowUp::QuietPeriod);
         true
     }
 
-    /// Whether a node will never count the voters of its configuration again.
+    /// Returns whether a node has permanently stopped using the voter set from its configuration.
     fn knows_logged_voters(&self, node: usize) -> bool {
-        self.nodes[node].claim.voters.is_empty()
+        self.nodes[node].node_config.voters.is_empty()
             || self.voters.are_logged && self.has_voters_in_log(node)
     }
 
-    /// A node restarts with a mistake in its advertised address. It listens where it did.
+    /// Restarts a node with a wrong advertised address but the same listen address. Returns false
+    /// if the fault must be postponed.
     pub(crate) fn advertise_wrongly(&mut self, node: usize, rng: &mut Rng) -> bool {
         let has_mistake = self.own_nodes().iter().any(|node| node.advertises_wrongly);
-        let is_checked = self.voters.are_logged && !self.scenario.has_nameless_processes();
+        let is_checked = self.voters.are_logged && !self.scenario.ignores_process_ids();
         if has_mistake || !self.nodes[node].is_up() || !is_checked || !self.is_listed(node) {
             return false;
         }
@@ -108,11 +113,11 @@ impl World {
         self.nodes[node].advertises_wrongly = true;
         self.crash(node);
         self.start_later(node, 20 * MS, 100 * MS);
-        self.later(rng.between(500 * MS, 3 * S), Sequel::Lull);
+        self.later(rng.between(500 * MS, 3 * S), FollowUp::QuietPeriod);
         true
     }
 
-    /// Whether no node can have an earlier address of `node` in its log.
+    /// Returns whether it is certain that no node's voter set has an outdated address for `node`.
     fn is_listed(&self, node: usize) -> bool {
         let address = &self.nodes[node].address;
         let knows_it = |other: &Node| {
@@ -124,7 +129,7 @@ impl World {
         address.port < PORTS_PER_MOVE || self.own_nodes().iter().all(knows_it)
     }
 
-    /// The operator corrects wrong advertised addresses, and restarts their nodes.
+    /// Corrects all wrong advertised addresses and restarts the affected nodes.
     pub(crate) fn correct_addresses(&mut self) {
         for node in 0..self.scenario.nodes() {
             if std::mem::take(&mut self.nodes[node].advertises_wrongly) {
@@ -135,7 +140,7 @@ impl World {
     }
 }
 
-/// An address that nobody has reached must not enter the log.
+/// Checks that a voter set appended by `node` contains no unreachable address.
 pub(crate) fn check_addresses(node: usize, set: &LoggedVoters) -> Result<(), Violation> {
     let wrong = set.voters.iter().find(|voter| {
         let mut listeners = voter.listeners.iter();

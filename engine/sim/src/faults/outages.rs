@@ -1,17 +1,17 @@
-//! Lasting faults of one node: its process hangs, or is dead so that its port refuses connections.
-//! They take only a node that no majority needs, and they last until the end of the next lull.
+//! Lasting faults of a single node: its process hangs, or is dead and refuses connections. They
+//! only hit a node that no majority depends on, and last until the end of the next quiet period.
 
 use crate::clients::change::Change;
 use crate::faults::plan::Phase;
-use crate::faults::voters::place_of_id;
+use crate::faults::voters::index_of_id;
 use crate::rng::Rng;
 use crate::world::node::Outage;
 use crate::world::queue::{MS, S};
 use crate::world::setup::id_of;
-use crate::world::{Sequel, World};
+use crate::world::{FollowUp, World};
 
 impl World {
-    /// Takes a node out, if the others can do without it. Returns whether it did.
+    /// Hangs or kills a node if a majority remains without it. Returns whether the outage began.
     pub(crate) fn begin_outage(&mut self, node: usize, outage: Outage, rng: &mut Rng) -> bool {
         let is_there = self.nodes[node].is_up() && self.nodes[node].outage.is_none();
         if self.phase != Phase::Faults || !is_there || !self.can_do_without(node) {
@@ -28,11 +28,11 @@ impl World {
                 self.stats.deaths += 1;
             }
         }
-        self.later(rng.between(100 * MS, 3 * S), Sequel::Lull);
+        self.later(rng.between(100 * MS, 3 * S), FollowUp::QuietPeriod);
         true
     }
 
-    /// All nodes take part again.
+    /// Resumes all hung nodes and restarts all dead ones.
     pub(crate) fn end_outages(&mut self) {
         for node in 0..self.scenario.nodes() {
             if self.nodes[node].outage.take().is_some() {
@@ -43,31 +43,32 @@ impl World {
         }
     }
 
-    /// The port of a running node refuses other nodes for a while. The node itself still reaches
-    /// them, and clients reach it.
+    /// Makes a running node temporarily refuse connections from other nodes. Its outgoing
+    /// connections and its clients still work. Returns false if the node is not up.
     pub(crate) fn refuse_connections(&mut self, node: usize, rng: &mut Rng) -> bool {
         if !self.nodes[node].is_up() {
             return false;
         }
         self.stats.refusing_ports += 1;
-        let duration = self.some_time(rng);
+        let duration = self.random_duration(rng);
         self.nodes[node].refuses_until = self.now + duration;
         self.break_connections(node);
-        // Followers elect another leader at once, and only ListOffsets promises to notice that.
+        // Followers elect a new leader immediately, and only ListOffsets is guaranteed to notice.
         self.break_leases();
         self.leases_hold_from += duration;
         true
     }
 
-    /// A node fails. A moment later the operator asks for voters that need this node.
+    /// Takes a node down, and shortly afterwards requests a voter change that would depend on that
+    /// node. Returns false if the fault must be postponed.
     pub(crate) fn change_after_fault(&mut self, node: usize, rng: &mut Rng) -> bool {
         let Some(leader) = self.leader().filter(|leader| *leader != node) else {
             return false;
         };
         let voters = self.voters_of_leader();
-        let mut others = voters.iter().map(|id| place_of_id(*id));
+        let mut others = voters.iter().map(|id| index_of_id(*id));
         let other = others.find(|other| ![leader, node].contains(other));
-        let key_of = |node: usize| self.nodes[node].claim.replica;
+        let key_of = |node: usize| self.nodes[node].node_config.replica;
         let change = match other {
             _ if !self.voters.are_logged => Change::Upgrade,
             _ if rng.chance(300) => Change::Reassign(vec![id_of(leader), id_of(node)]),
@@ -79,23 +80,24 @@ impl World {
             return false;
         }
         self.stats.changes_after_faults += 1;
-        self.later(rng.below(50 * MS), Sequel::Change(change));
+        self.later(rng.below(50 * MS), FollowUp::Change(change));
         true
     }
 
-    /// The operator adds a voter, and the leader is to hang when it has written that.
+    /// Requests that `node` be added as a voter, and arranges for the leader to hang after
+    /// appending the change. Returns false if the fault must be postponed.
     pub(crate) fn hang_at_change(&mut self, node: usize) -> bool {
         let is_voter = self.voters_of_leader().contains(&id_of(node));
         if is_voter || !self.voters.are_logged || !self.may_change_voters() {
             return false;
         }
         self.joining = Some(node);
-        self.ask(Change::Add(self.nodes[node].claim.replica));
+        self.ask(Change::Add(self.nodes[node].node_config.replica));
         true
     }
 
-    /// A leader appends a set of voters. If it has the awaited voter, that one does not receive the
-    /// record before the leader hangs.
+    /// Handles a voter set appended by the leader. If it adds the node chosen by
+    /// [`Self::hang_at_change`], the leader hangs before that node receives the record.
     pub(crate) fn on_voters_written(&mut self, leader: usize) {
         let voters = self.voters.of(leader);
         let has_joined = |node: &mut usize| voters.iter().any(|key| key.id == id_of(*node));
@@ -104,7 +106,7 @@ impl World {
         {
             let delay = self.rng.between(MS, 20 * MS);
             self.network.cut(leader, node, self.now + delay + 1);
-            self.later(delay, Sequel::Hang(leader));
+            self.later(delay, FollowUp::Hang(leader));
         }
     }
 }

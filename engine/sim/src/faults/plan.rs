@@ -1,122 +1,124 @@
-//! What goes wrong in a run, and when. Decided before the run begins, and each fault by itself, so
-//! that a run can be repeated with some of its faults left out.
+//! The fault plan, which fixes the kind and time of each fault before the run starts. Each fault
+//! has its own seed, so a run can be repeated with some of its faults removed.
 
 use crate::checkers::OpId;
 use crate::rng::Rng;
 use crate::world::queue::{MS, Nanos, S};
 use quorate_raft::Epoch;
 
-/// How far a run is.
+/// The phase of a simulation run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Things go wrong.
+    /// Faults are being injected.
     Faults,
-    /// Only lasting faults are left for now. A batch from `first` on has to be committed.
-    Lull { since: Nanos, first: OpId },
-    /// They do not any more: nodes that are down or on their way down come back, and slow disks end
-    /// what they began.
+    /// A quiet period in which only lasting faults remain. A batch with an id of at least `first`
+    /// must be committed.
+    Quiet { since: Nanos, first: OpId },
+    /// Fault injection is over. Stopped and stopping nodes restart, and slow disks finish their
+    /// pending I/O.
     Recovering { since: Nanos },
-    /// All nodes run, but for one whose disk is to be replaced: a leader has to commit.
+    /// All nodes are running, except any that await a new disk. A leader must now commit.
     Healed { since: Nanos, acknowledged: u64 },
-    /// A leader commits. It has no reason to leave this epoch, unless another voter is preferred.
+    /// A leader is committing. It must keep leading `epoch`, unless another voter is preferred.
     Calm {
         since: Nanos,
         epoch: Epoch,
         is_preferred: bool,
     },
-    /// Clients stopped: every node has to catch up.
+    /// The producers have stopped, and every node must catch up.
     Settling { since: Nanos },
-    /// All is well and at rest.
+    /// All nodes have caught up, and the run is finished.
     Over,
 }
 
-/// Something that can go wrong. Where it says leader, it is whoever leads when it happens.
+/// A kind of fault. Faults that target the leader hit whichever node leads when they fire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// A process dies, most times with its machine.
+    /// A node crashes, usually with a power loss.
     Crash,
-    /// That of the leader.
+    /// The leader crashes.
     CrashLeader,
-    /// All at once.
+    /// All nodes crash at once.
     CrashAll,
     /// Power fails in the middle of a disk operation.
     CrashInDiskOperation,
-    /// Somebody stops a node gracefully.
+    /// A node shuts down gracefully.
     Shutdown,
-    /// The leader.
+    /// The leader shuts down gracefully.
     ShutdownLeader,
-    /// Nothing gets from one node to another.
+    /// One direction of the link between two nodes drops all messages.
     CutLink,
-    /// Nothing gets to a node, or from it, or both.
+    /// A node's incoming messages, outgoing messages or both are dropped.
     CutOff,
-    /// The same for the leader.
+    /// The leader's incoming messages, outgoing messages or both are dropped.
     CutOffLeader,
-    /// Two sides do not reach each other.
+    /// The network is partitioned into two random groups.
     Split,
     /// All connections of a node break.
     BreakConnections,
-    /// What is sent on the connections of a node vanishes, and neither end is told.
+    /// A node's connections become half-open: messages are dropped without either end noticing.
     HalfOpen,
-    /// One direction of a node's links takes a hundred times as long.
+    /// The latency of a node's incoming or outgoing links increases a hundredfold.
     SlowLinks,
-    /// One direction of a node's links lets few bytes through.
+    /// The bandwidth of a node's incoming or outgoing links is throttled.
     ThinLinks,
-    /// A request comes with a bit flipped in its epoch.
+    /// A vote request arrives with a high bit of its epoch flipped.
     EpochLeap,
-    /// A process does nothing for a while.
+    /// A node's process is temporarily suspended.
     Pause,
-    /// That of the leader.
+    /// The leader's process is temporarily suspended.
     PauseLeader,
-    /// A node's clocks jump: both ahead, or the wall clock back.
+    /// A node's monotonic and wall clocks jump forward, or its wall clock jumps backward.
     JumpClock,
-    /// A disk takes twenty times as long.
+    /// A node's disk operations take twenty times as long.
     SlowDisk,
     /// A disk fails a write or a flush.
     FailDisk,
-    /// A byte of an old segment changes.
+    /// A bit flips in an old segment.
     Damage,
-    /// Others take the room on a disk.
+    /// A node's disk temporarily runs out of free space.
     FillDisk,
-    /// On the leader's.
+    /// The leader's disk temporarily runs out of free space.
     FillLeadersDisk,
-    /// A node and its disk are gone for good.
+    /// A node crashes and permanently loses its disk.
     LoseDisk,
-    /// An operator orders the leader to hand over to somebody.
+    /// An operator requests a leadership transfer to a random node.
     Transfer,
-    /// Clients send much more than the leader's disk takes.
+    /// Clients send far more data than the leader's disk can absorb.
     Overload,
-    /// Another process runs with a voter's id: by a copied configuration, with a copy of its disk,
-    /// or with another list of voters.
+    /// A second process runs with a voter's id, using a copied configuration, a copied disk or a
+    /// different voter list.
     Stray,
     /// A process hangs until the others have committed without it.
     Hang,
-    /// That of the leader.
+    /// The leader hangs until the others have committed without it.
     HangLeader,
     /// The leader hangs just after it has added a voter.
     HangAtChange,
     /// The leader dies, and stays dead until the others have committed without it.
     KillLeader,
-    /// The port of a running node refuses other nodes; mostly the leader's.
+    /// A running node, usually the leader, refuses connections from other nodes.
     RefusePort,
-    /// Nodes restart at other addresses.
+    /// One or more nodes restart at new addresses.
     Move,
-    /// A node advertises an address that nobody reaches.
+    /// A node advertises an unreachable address.
     WrongAddress,
-    /// Somebody empties a disk and runs the node's first command again.
+    /// A node's disk is wiped and reformatted with the original command.
     Wipe,
-    /// A node fails, and the operator asks at once for voters that need it.
+    /// A node fails, and the operator immediately requests a voter change that depends on it.
     ChangeAfterFault,
     /// A policy that removes records is replaced while a node is down.
     MissPolicy,
     /// A wall clock is far ahead for some seconds.
     WallClockAhead,
-    /// A byte of a snapshot changes.
+    /// A bit flips in a snapshot.
     DamageSnapshot,
     /// A node runs an older release for some seconds.
     OlderRelease,
 }
 
-/// Faults that wait for their moment, as often as they stand here.
+/// The faults that are postponed until their preconditions hold. Repeated entries are picked more
+/// often.
 const WAITING: [Fault; 18] = [
     Fault::Hang,
     Fault::HangLeader,
@@ -138,10 +140,10 @@ const WAITING: [Fault; 18] = [
     Fault::OlderRelease,
 ];
 
-/// A run has one of them in each such time.
+/// The plan contains one fault from [`WAITING`] per interval of this length.
 pub(crate) const WAITING_INTERVAL: Nanos = 4 * S;
 
-/// As often as they stand here.
+/// The faults that can hit any node. Repeated entries are picked more often.
 const ANY: [Fault; 39] = [
     Fault::Damage,
     Fault::Damage,
@@ -184,7 +186,7 @@ const ANY: [Fault; 39] = [
     Fault::Stray,
 ];
 
-/// Those that a leader hardly survives in office.
+/// The faults that target the leader and usually cause a leader change.
 const OF_LEADER: [Fault; 10] = [
     Fault::CrashLeader,
     Fault::CrashLeader,
@@ -198,23 +200,23 @@ const OF_LEADER: [Fault; 10] = [
     Fault::Transfer,
 ];
 
-/// One of them is so often of the second kind.
+/// One in this many planned faults targets the leader.
 const LEADER_EVERY: usize = 3;
 
-/// A fault to come.
+/// A scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planned {
-    /// Its place in the seed's plan, by which it can be left out.
+    /// The fault's index in the plan, by which `--faults` selects it.
     pub number: usize,
-    /// When it happens.
+    /// The time at which the fault fires.
     pub at: Nanos,
-    /// What.
+    /// The kind of fault.
     pub fault: Fault,
-    /// Decides whom it hits and how long it lasts.
+    /// The seed that determines the fault's target and duration.
     pub seed: u64,
 }
 
-/// All faults of a simulated run, in order of time.
+/// Generates the faults of a simulated run, sorted by time.
 #[must_use]
 pub fn plan(rng: &mut Rng, until: Nanos) -> Vec<Planned> {
     let mut all = plan_of(&ANY, &OF_LEADER, rng, until);
@@ -233,10 +235,11 @@ pub fn plan(rng: &mut Rng, until: Nanos) -> Vec<Planned> {
     all
 }
 
-/// The same with other faults to choose from, every third one of the second kind.
+/// Generates a fault plan that ends at `until`. Every third fault is drawn from `of_leader`, and
+/// the rest from `any`.
 ///
 /// # Panics
-/// If there is none of a kind, or `until` is less than a second.
+/// May panic if either slice is empty or `until` is less than a second.
 #[must_use]
 pub fn plan_of(any: &[Fault], of_leader: &[Fault], rng: &mut Rng, until: Nanos) -> Vec<Planned> {
     let interval = rng.pick(&[800 * MS, 1500 * MS, 3 * S, 4 * S]);

@@ -1,15 +1,16 @@
-//! Policies that the operator sets, also while a node is down, and the clocks by which records age.
+//! Faults that target retention: cleanup policy changes, including those that a stopped node
+//! misses, and wall clocks that run ahead.
 
 use crate::checkers::Entry;
 use crate::clients::change::Change;
-use crate::faults::voters::place_of_id;
+use crate::faults::voters::index_of_id;
 use crate::rng::Rng;
 use crate::world::clocks::true_wall_ms;
 use crate::world::queue::{MS, S};
-use crate::world::{Sequel, World};
+use crate::world::{FollowUp, World};
 use quorate_format::{BatchHeader, Cleanup, CleanupPolicy};
 
-/// A leader's clock may be so far ahead of the majority's and still count.
+/// How far a leader's clock may be ahead of the majority's and still be used to expire records.
 const CLOCK_TOLERANCE_MS: i64 = 2_000;
 
 impl World {
@@ -38,18 +39,19 @@ impl World {
         }
     }
 
-    /// The operator sets a policy that removes records. `node` is to miss its end.
+    /// Requests the `delete` policy, and schedules its replacement for a time when `node` is down.
+    /// Returns false if the fault must be postponed.
     pub(crate) fn change_policy_twice(&mut self, node: usize, rng: &mut Rng) -> bool {
         if !self.voters.are_logged || self.leader().is_none_or(|leader| leader == node) {
             return false;
         }
         let policy = self.policy(Cleanup::Delete);
         self.ask(Change::Policy(policy));
-        self.later(rng.between(100 * MS, S), Sequel::MissPolicy(node));
+        self.later(rng.between(100 * MS, S), FollowUp::MissPolicy(node));
         true
     }
 
-    /// `node` is down while the operator replaces that policy.
+    /// Crashes `node` and replaces the `delete` policy while the node is down.
     pub(crate) fn miss_policy(&mut self, node: usize, rng: &mut Rng) {
         if self.checkers.kept.policy().cleanup != Cleanup::Delete || !self.nodes[node].is_up() {
             return;
@@ -58,10 +60,14 @@ impl World {
         self.crash(node);
         self.start_later(node, 2 * S, 6 * S);
         let policy = self.policy(rng.pick(&[Cleanup::Keep, Cleanup::Compact]));
-        self.later(rng.below(500 * MS), Sequel::Change(Change::Policy(policy)));
+        self.later(
+            rng.below(500 * MS),
+            FollowUp::Change(Change::Policy(policy)),
+        );
     }
 
-    /// The wall clock of one node is ahead for some seconds, while records are removed by age.
+    /// Sets a node's wall clock far ahead for a few seconds, and half of the time also enables
+    /// time-based retention. Returns false if the fault must be postponed.
     pub(crate) fn wall_clock_ahead(&mut self, node: usize, rng: &mut Rng) -> bool {
         if !self.voters.are_logged {
             return false;
@@ -79,7 +85,7 @@ impl World {
         self.trace
             .note(self.now, node, "has a clock {a} ms ahead", ms, 0);
         self.nodes[node].clocks.jump_wall(ms.cast_signed());
-        self.later(rng.between(S, 12 * S), Sequel::SetClock(node));
+        self.later(rng.between(S, 12 * S), FollowUp::SetClock(node));
         true
     }
 
@@ -90,7 +96,7 @@ impl World {
         self.nodes[node].clocks.set_wall();
     }
 
-    /// A node appends a batch that may carry a policy.
+    /// Reports an appended batch, and any cleanup policy in it, to the retention checker.
     pub(crate) fn note_for_policy(
         &mut self,
         entry: Entry,
@@ -98,13 +104,15 @@ impl World {
         policy: Option<CleanupPolicy>,
     ) {
         let time_ms = true_wall_ms(self.now).min(header.max_timestamp);
-        // Leaders stamp their own batches, whatever their clocks say. They hold no client's record.
+        // Control batches carry the leader's possibly wrong time. They hold no client records, so
+        // treat them as expired.
         let time_ms = if entry.is_control { 0 } else { time_ms };
         let kept = &mut self.checkers.kept;
         kept.on_append(entry.content, header.size as u64, time_ms, policy);
     }
 
-    /// Tells the checker what the policy in force allows now, seen from `node`.
+    /// Advances the retention checker to the current time, using the log and the voter set of
+    /// `node`.
     pub(crate) fn follow_policy(&mut self, node: usize) {
         let now_ms = match self.checkers.kept.policy().cleanup {
             Cleanup::Delete => self.time_of_majority(node),
@@ -116,10 +124,11 @@ impl World {
         checkers.kept.follow(committed, own, now_ms);
     }
 
-    /// The true time, or a later one that the clocks of a majority have reached.
+    /// Returns the latest wall-clock time that a majority of the voters have reached, or the true
+    /// time if that is later.
     fn time_of_majority(&self, node: usize) -> i64 {
         let voters = self.voters.of(node).iter();
-        let clocks = voters.map(|key| self.nodes[place_of_id(key.id)].clocks(self.now).wall_ms);
+        let clocks = voters.map(|key| self.nodes[index_of_id(key.id)].clocks(self.now).wall_ms);
         let mut clocks: Vec<i64> = clocks.collect();
         clocks.sort_unstable();
         clocks[(clocks.len() - 1) / 2].max(true_wall_ms(self.now))

@@ -1,33 +1,34 @@
-//! A node goes back to an older release for a while.
+//! Temporarily downgrades a node to an older release.
 //!
-//! An older release knows no histories and no gate for formats. It refuses a directory of a log
-//! version that it cannot read. The oldest one reads only logs with fixed voters.
+//! An older release is modelled as the current code without history ids and without the log version
+//! gate. It refuses a directory whose log version it cannot read. The oldest release supports only
+//! a static voter set.
 
 use crate::checkers::Violation;
 use crate::clients::change::Change;
-use crate::faults::voters::place_of_id;
+use crate::faults::voters::index_of_id;
 use crate::rng::Rng;
 use crate::world::node::{Loss, Node};
 use crate::world::queue::{MS, S};
 use crate::world::setup::{id_of, log_dir};
-use crate::world::{Sequel, World};
+use crate::world::{FollowUp, World};
 use quorate_format::LoggedVoters;
 use quorate_storage::{Disk, read_history, read_log_version};
 
-/// The log version of a release that knows only fixed voters.
+/// The log version that supports only a static voter set.
 pub(crate) const FIXED_VOTERS_ONLY: u8 = 0;
-/// The log version in which the log names the voters.
+/// The log version that stores the voter set in the log.
 const VOTERS_IN_LOG: u8 = 1;
 
 impl World {
-    /// A node restarts with the oldest release that could have written its log. The operator may
-    /// ask for the next format at once.
+    /// Restarts a node with the oldest release that could have written its log, and may request a
+    /// format upgrade right afterwards. Returns false if the fault must be postponed.
     pub(crate) fn roll_back(&mut self, node: usize, rng: &mut Rng) -> bool {
         // No older release has state machines.
         if self.program.is_some() {
             return true;
         }
-        // An older release has no defence against emptied disks.
+        // An older release has no protection against wiped disks.
         let is_usual = |other: &Node| other.older_release.is_none() && other.loss == Loss::Nothing;
         if !self.own_nodes().iter().all(is_usual) || !self.nodes[node].is_up() {
             return false;
@@ -40,14 +41,15 @@ impl World {
         self.crash(node);
         self.start_later(node, 20 * MS, 100 * MS);
         if version == FIXED_VOTERS_ONLY && self.may_change_voters() {
-            let upgrade = Sequel::Change(Change::Upgrade);
+            let upgrade = FollowUp::Change(Change::Upgrade);
             self.later(rng.below(S), upgrade);
         }
-        self.later(rng.between(2 * S, 8 * S), Sequel::NewRelease(node));
+        self.later(rng.between(2 * S, 8 * S), FollowUp::NewRelease(node));
         true
     }
 
-    /// Before a start: an older release refuses a newer directory, so the operator gives it up.
+    /// Cancels a node's downgrade before it starts if the older release cannot read its log
+    /// version.
     pub(crate) fn check_release(&mut self, node: usize) {
         let place = &mut self.nodes[node];
         let Some(readable) = place.older_release else {
@@ -64,9 +66,11 @@ impl World {
         self.stats.older_releases += 1;
     }
 
-    /// This release takes the first batch of an older one for committed, and an empty voter beside
-    /// it for an emptied one. So the operator waits for a first commit on all voters
-    /// (docs/upgrade.md).
+    /// Returns whether `node` can safely return to the current release.
+    ///
+    /// The current release treats the first batch written by an older release as committed, and
+    /// then mistakes a voter with an empty log for a wiped one. Unless the node has a stored
+    /// history, the operator therefore waits until all voters have seen a commit (docs/upgrade.md).
     pub(crate) fn may_upgrade(&self, node: usize) -> bool {
         let has_commit = |place: usize| {
             let running = self.nodes[place].running.as_ref();
@@ -77,11 +81,11 @@ impl World {
             || self
                 .voters_of_leader()
                 .into_iter()
-                .map(place_of_id)
+                .map(index_of_id)
                 .all(has_commit)
     }
 
-    /// A node that runs an older release restarts with this one.
+    /// Restarts a downgraded node with the current release.
     pub(crate) fn install_new_release(&mut self, node: usize) {
         if self.nodes[node].older_release.take().is_some() {
             self.trace.note(self.now, node, "gets this release", 0, 0);
@@ -90,9 +94,11 @@ impl World {
         }
     }
 
-    /// All voters may have run an older release for as long as the history had an id. They then
-    /// draw another one, and the operator removes `quorate-history` of each observer that has the
-    /// first one (docs/repair.md, "Two histories").
+    /// Deletes `quorate-history` on each observer whose history id differs from the leader's
+    /// (docs/repair.md, "Two histories").
+    ///
+    /// The ids can differ if all voters ran an older release for as long as the first id was in
+    /// use, and then generated a new one.
     pub(crate) fn reset_histories_of_observers(&mut self) {
         let Some(leader) = self
             .leading_core()
@@ -117,10 +123,10 @@ impl World {
         }
     }
 
-    /// `node` appends a set of voters. A release that knows only fixed voters would go on counting
-    /// those, so neither this node nor a voter may run one.
+    /// Checks that, when `node` appends a voter set, neither it nor any voter runs a release that
+    /// supports only static voters. Such a release would keep using its configured voters.
     pub(crate) fn check_releases(&self, node: usize, set: &LoggedVoters) -> Result<(), Violation> {
-        let voters = set.voters.iter().map(|voter| place_of_id(voter.key.id));
+        let voters = set.voters.iter().map(|voter| index_of_id(voter.key.id));
         let is_too_old = |place: &usize| {
             let other = &self.nodes[*place];
             other.older_release == Some(FIXED_VOTERS_ONLY)

@@ -1,51 +1,57 @@
-//! Strays: processes that run with a voter's id beside the voter itself. Somebody copied a
-//! configuration, a disk, or wrote another list of voters. They must change nothing.
+//! Stray processes, which use a voter's id while the real voter is running. They model a copied
+//! configuration, a copied disk or a wrong voter list, and must have no effect on the quorum.
 //!
-//! A stray lives so shortly that its voter cannot be taken for lost: it would take its place by
-//! right. A copy of a disk ends before its voter seems to be gone, and with the next fault: then
-//! nobody could tell it from its voter after a restart. No stray starts while a change of the
-//! voters waits: that may name its id.
+//! There is at most one stray at a time. It occupies an extra slot at the end of `World::nodes`.
+//! The simulator avoids the cases in which a stray would be legitimate or undetectable:
+//!
+//! - A stray stops before the real voter can be considered lost, because it could then rightfully
+//!   replace that voter.
+//! - A stray on a copied disk stops before the real voter appears to be gone, and at the next
+//!   fault. Otherwise it would be indistinguishable from the restarted voter.
+//! - No stray starts while a voter change is pending, because the change may name its id.
 
 use crate::checkers::{DurableLog, LogCopy, Violation};
 use crate::faults::plan::Phase;
 use crate::rng::Rng;
 use crate::world::node::{Node, StartError};
 use crate::world::queue::MS;
-use crate::world::setup::{Claim, empty_disk, endpoint, id_of, voter_ids};
+use crate::world::setup::{NodeConfig, empty_disk, endpoint, id_of, voter_ids};
 use crate::world::{Event, World};
 use quorate_raft::{DirectoryId, Epoch, ReplicaKey};
 
-/// What somebody did by mistake.
+/// The operator error that creates a stray process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
     /// A copied configuration with the voter's id, and a new disk.
     Configuration,
     /// A copy of the voter's disk.
     Disk,
-    /// The same as the first, with another list of voters.
+    /// A copied configuration with a different voter list, and a new disk.
     Voters,
 }
 
 impl World {
-    /// Whether this is the place of a stray.
+    /// Returns whether `node` is the index reserved for the stray process that impersonates a
+    /// voter.
     pub(crate) fn is_stray(&self, node: usize) -> bool {
         node == self.scenario.nodes()
     }
 
-    /// All nodes but the stray.
+    /// Returns the legitimate voters and observers, excluding the stray process.
     pub(crate) fn own_nodes(&self) -> &[Node] {
         &self.nodes[..self.scenario.nodes()]
     }
 
-    /// Starts a stray with the id of a voter, if its leader hears that voter and all voters know
-    /// its directory: before that nobody can tell who is who.
+    /// Starts a stray process with a voter's id. Does nothing unless the leader is in contact with
+    /// that voter and all voters know its directory id, because the two processes would otherwise
+    /// be indistinguishable.
     pub(crate) fn start_stray(&mut self, any: usize, leader: usize, rng: &mut Rng) {
         let mistake = rng.pick(&[Mistake::Configuration, Mistake::Disk, Mistake::Voters]);
         let is_copy = mistake == Mistake::Disk;
         let voter = any % self.scenario.voters;
-        // Its voter is not silent for longer than a fetch timeout until the stray ends.
+        // Stop the stray before the real voter can be considered lost.
         let longest_ms = self.scenario.fetch_timeout_ms() / if is_copy { 2 } else { 1 };
-        if self.is_stray_lasting() || self.scenario.has_nameless_processes() {
+        if self.is_stray_lasting() || self.scenario.ignores_process_ids() {
             return;
         }
         self.stop_stray();
@@ -74,15 +80,15 @@ impl World {
             }
         }
         let directory_id = if is_copy {
-            self.nodes[voter].claim.replica.directory_id
+            self.nodes[voter].node_config.replica.directory_id
         } else {
             DirectoryId([0xee; 16])
         };
         self.nodes[place].id = id;
-        self.nodes[place].claim = Claim {
+        self.nodes[place].node_config = NodeConfig {
             replica: ReplicaKey { id, directory_id },
             voters,
-            ..self.nodes[voter].claim.clone()
+            ..self.nodes[voter].node_config.clone()
         };
         self.nodes[place].address = endpoint(id_of(place));
         self.nodes[place].disk = disk;
@@ -93,35 +99,37 @@ impl World {
         self.trace.say(self.now, place, text);
         if self.begin_stray(rng.next_u64()) {
             let at = self.now + rng.between(longest_ms / 4, longest_ms) * MS;
-            let life = self.nodes[place].life;
-            self.queue.push(at, Event::EndStray(life));
+            let incarnation = self.nodes[place].incarnation;
+            self.queue.push(at, Event::EndStray(incarnation));
         }
     }
 
-    /// Starts the lone voter of the scenario: its list has no voter but itself, and the others
-    /// reach it where they expect it. It forms a quorum of its own, and theirs goes on without it.
+    /// Starts the scenario's misconfigured voter, if any, whose voter list contains only itself. It
+    /// listens at the expected address and forms its own quorum, while the other voters continue
+    /// without it.
     pub(crate) fn start_lone_voter(&mut self) {
         let Some(voter) = self.scenario.lone_voter() else {
             return;
         };
         let place = self.scenario.nodes();
         self.nodes[place].id = id_of(voter);
-        self.nodes[place].claim = Claim {
+        self.nodes[place].node_config = NodeConfig {
             voters: vec![id_of(voter)],
-            ..self.nodes[voter].claim.clone()
+            ..self.nodes[voter].node_config.clone()
         };
         self.nodes[place].address = self.nodes[voter].address.clone();
         let seed = self.rng.next_u64();
         self.begin_stray(seed);
     }
 
-    /// Whether the stray has taken the address of a node, and stays through a lull.
+    /// Returns whether a stray process has taken over a node's address and keeps running through
+    /// quiet periods.
     pub(crate) fn is_stray_lasting(&self) -> bool {
-        let has_faults = matches!(self.phase, Phase::Faults | Phase::Lull { .. });
+        let has_faults = matches!(self.phase, Phase::Faults | Phase::Quiet { .. });
         self.has_second_history || self.scenario.lone_voter().is_some() && has_faults
     }
 
-    /// Whether the stray runs now.
+    /// Starts the configured stray process and returns whether it came up.
     pub(crate) fn begin_stray(&mut self, seed: u64) -> bool {
         let place = self.scenario.nodes();
         self.read_addresses(place);
@@ -131,7 +139,7 @@ impl World {
             Ok(found) => {
                 self.checkers.logs[place] = DurableLog::found(id_of(place), found.log);
             }
-            // A copy that was made while the voter wrote need not be whole.
+            // A disk that was copied during a write may be inconsistent.
             Err(StartError::Violation(_) | StartError::Crashed | StartError::DiskFailed(_)) => {
                 return false;
             }
@@ -141,8 +149,8 @@ impl World {
         true
     }
 
-    /// Whether the leader holds a Fetch of this start of `voter`, and has no other start in mind.
-    /// Otherwise nothing tells a copy from a restart.
+    /// Returns whether the leader holds a Fetch from the current incarnation of `voter` and tracks
+    /// no other incarnation. Only then can it distinguish a copied disk from a restart.
     fn is_connected(&self, voter: usize, leader: usize) -> bool {
         let start = self.nodes[voter].process.start;
         let running = self.nodes[leader].running.as_ref();
@@ -152,9 +160,10 @@ impl World {
             && self.nodes[leader].refuses_until <= self.now
     }
 
-    /// Whether the leader heard `voter` a moment ago, and every voter knows its directory.
+    /// Returns whether `voter` is up, has fetched from the leader within `within_ms`, and has a
+    /// directory id that all other voters know.
     fn is_known(&self, voter: usize, leader: usize, within_ms: u64) -> bool {
-        let directory_id = self.nodes[voter].claim.replica.directory_id;
+        let directory_id = self.nodes[voter].node_config.replica.directory_id;
         let knows = |node: &Node| {
             let running = node.running.as_ref();
             running.is_some_and(|running| {
@@ -179,14 +188,14 @@ impl World {
         all_know && is_heard && self.nodes[voter].is_up() && self.nodes[voter].outage.is_none()
     }
 
-    /// The stray of this life has had its time.
-    pub(crate) fn end_stray(&mut self, life: u64) {
-        if self.nodes[self.scenario.nodes()].life == life {
+    /// Stops the stray process if it is still in the given incarnation.
+    pub(crate) fn end_stray(&mut self, incarnation: u64) {
+        if self.nodes[self.scenario.nodes()].incarnation == incarnation {
             self.stop_stray();
         }
     }
 
-    /// Ends a stray, if there is one.
+    /// Stops the stray process, if one is running.
     pub(crate) fn stop_stray(&mut self) {
         let place = self.scenario.nodes();
         if self.nodes[place].running.is_some() {
@@ -196,29 +205,30 @@ impl World {
         }
     }
 
-    /// The id and the directory that the stray claims.
+    /// Returns the node id and directory id that the stray process claims.
     pub(crate) fn stray_replica(&self) -> ReplicaKey {
-        self.nodes[self.scenario.nodes()].claim.replica
+        self.nodes[self.scenario.nodes()].node_config.replica
     }
 
-    /// Ends a stray that runs on a copy of a voter's disk.
+    /// Stops the stray process if it runs on a copy of a voter's disk.
     pub(crate) fn end_copy(&mut self) {
         let stray = self.stray_replica();
         let mut own = self.own_nodes().iter();
-        if !self.is_stray_lasting() && own.any(|node| node.claim.replica == stray) {
+        if !self.is_stray_lasting() && own.any(|node| node.node_config.replica == stray) {
             self.stop_stray();
         }
     }
 
-    /// A stray may lead a quorum of its own, and no other.
+    /// Checks a stray process that became leader, which is allowed only in a quorum of its own.
     pub(crate) fn check_stray_leader(&self, node: usize, epoch: Epoch) -> Result<(), Violation> {
-        let claim = &self.nodes[node].claim;
-        let is_alone = claim.voters != voter_ids(&self.scenario) && claim.voters.len() == 1;
+        let node_config = &self.nodes[node].node_config;
+        let is_alone =
+            node_config.voters != voter_ids(&self.scenario) && node_config.voters.len() == 1;
         if is_alone || self.has_second_history {
             return Ok(());
         }
         Err(Violation::StrayLeads {
-            voter: claim.replica.id,
+            voter: node_config.replica.id,
             epoch,
         })
     }

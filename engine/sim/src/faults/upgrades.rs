@@ -1,22 +1,25 @@
-//! The operator upgrades and takes back the programs of the nodes in any order, and raises the
-//! version of their state at any time. Only a raise may end the way back.
+//! Rolling upgrades of the application. Nodes are upgraded and rolled back in any order, and try to
+//! raise the state machine version at any time. A rollback must remain possible until the version
+//! is raised.
 
 use crate::checkers::Violation;
 use crate::clients::program::{AgentInput, Open};
-use crate::faults::voters::place_of_id;
+use crate::faults::voters::index_of_id;
 use crate::machines::Chain;
 use crate::subject::Rollout;
 use crate::world::node::Input;
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::id_of;
-use crate::world::{Sequel, World};
+use crate::world::{FollowUp, World};
 use quorate_format::LoggedMachine;
 use quorate_raft::{Raft, Role};
 use quorate_state::Error;
 
-/// The first part of a run has only upgrades and rollbacks.
+/// The earliest time at which the state machine version is raised. Before it, nodes are only
+/// upgraded and rolled back.
 const FIRST_RAISE: Nanos = 25 * S;
-/// The network may still have a copy of a refused request.
+/// How long rollbacks stay disabled after a rejected version raise, because a duplicate of the
+/// request may still be in flight.
 const AFTER_REFUSAL: Nanos = 3 * S;
 
 impl World {
@@ -24,7 +27,8 @@ impl World {
         self.program.as_mut()?.subject.rollout()
     }
 
-    /// Chooses the program of a node that starts. The quorum begins with the old one.
+    /// Chooses the old or the new application version for a starting node. A new quorum uses the
+    /// old one.
     pub(crate) fn choose_program(&mut self, node: usize) {
         let (now, prefers_new) = (self.now, self.rng.chance(750));
         let Some(rollout) = self.rollout().filter(|rollout| rollout.active > 0) else {
@@ -41,7 +45,8 @@ impl World {
         }
     }
 
-    /// A node with the new program asks for the new version, ready or not.
+    /// Occasionally requests the new state machine version on an upgraded node, whether or not the
+    /// other nodes are ready.
     pub(crate) fn maybe_raise_version(&mut self, node: usize) {
         let is_due = self.now >= FIRST_RAISE && self.rng.chance(10);
         let Some(rollout) = self.rollout().filter(|rollout| rollout.active == 1) else {
@@ -54,7 +59,7 @@ impl World {
             let (call, open) = made.expect("there is no limit");
             program.open.push(Open::Raise(open));
             self.trace.note(self.now, node, "raises the version", 0, 0);
-            self.give(node, Input::Agent(Box::new(AgentInput::Call(call))));
+            self.deliver(node, Input::Agent(Box::new(AgentInput::Call(call))));
         }
     }
 
@@ -73,8 +78,8 @@ impl World {
         Ok(())
     }
 
-    /// `raft` appends `batch`. A leader may name the new version only on a call, and only if all
-    /// its voters run the new program.
+    /// Checks a control batch that `raft` appends. A leader may raise the state machine version
+    /// only on request, and only if all voters run the new application.
     pub(crate) fn check_raise(&mut self, raft: &Raft, batch: &[u8]) -> Result<(), Violation> {
         let version = LoggedMachine::in_batch(batch).map(|machine| machine.lowest_version);
         let is_raise = version == Some(2) && raft.role() == Role::Leader;
@@ -82,7 +87,7 @@ impl World {
             return Ok(());
         };
         let mut voters = raft.voters().voters().iter().map(|voter| voter.key.id);
-        let fault = match voters.find(|id| !rollout.upgraded.contains(&place_of_id(*id))) {
+        let fault = match voters.find(|id| !rollout.upgraded.contains(&index_of_id(*id))) {
             Some(id) => format!("the version rose, but voter {id} runs the old program"),
             None if rollout.raises == 0 => "the version rose without a call".to_owned(),
             None => return Ok(()),
@@ -90,7 +95,8 @@ impl World {
         Err(Violation::State(fault))
     }
 
-    /// A node has stopped by itself. Only an old program may do that, after a raise.
+    /// Handles a node that stopped on its own. This is a violation unless the node runs the old
+    /// application and the version may have been raised.
     pub(crate) fn on_agent_closed(&mut self, node: usize, reason: &str) -> Result<(), Violation> {
         let is_outdated = self
             .rollout()
@@ -98,12 +104,12 @@ impl World {
         if !is_outdated || !reason.contains("Start the newer program") {
             return Err(Violation::State(format!("node {}: {reason}", id_of(node))));
         }
-        self.later(0, Sequel::NewProgram(node, self.nodes[node].life));
+        self.later(0, FollowUp::NewProgram(node, self.nodes[node].incarnation));
         Ok(())
     }
 
-    pub(crate) fn restart_outdated(&mut self, node: usize, life: u64) {
-        if self.nodes[node].life == life {
+    pub(crate) fn restart_outdated(&mut self, node: usize, incarnation: u64) {
+        if self.nodes[node].incarnation == incarnation {
             self.crash(node);
             self.start_later(node, 20 * MS, 100 * MS);
         }

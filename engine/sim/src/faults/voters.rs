@@ -1,8 +1,9 @@
-//! Voters that change while everything else goes wrong. An operator moves fixed voters into the
-//! log, and from time to time adds one, removes one, or names a new set.
+//! Membership changes concurrent with other faults. The operator moves a static voter set into the
+//! log, and then periodically adds, removes or reassigns voters.
 //!
-//! The simulator knows the voters of every log, so that no lasting fault takes a node that a
-//! majority needs. The operator has no such knowledge: the leader must refuse a harmful change.
+//! The simulator tracks the voter sets in every log, so that no lasting fault hits a node that a
+//! majority depends on. The operator does not use this knowledge, so it is up to the leader to
+//! reject a harmful change.
 
 use crate::clients::change::Change;
 use crate::faults::plan::Phase;
@@ -14,16 +15,17 @@ use crate::world::voter_sets::Set;
 use crate::world::{Event, World};
 use quorate_raft::{NodeId, Raft, ReplicaKey, Role};
 
-/// The operator looks after so long again.
+/// The possible delays between the operator's changes.
 const INTERVALS: [Nanos; 4] = [200 * MS, 800 * MS, 2 * S, 4 * S];
 
-/// The index of the node with this id.
-pub(crate) fn place_of_id(id: NodeId) -> usize {
+/// Converts a node id to its index in `World::nodes`.
+pub(crate) fn index_of_id(id: NodeId) -> usize {
     usize::try_from(id).expect("a node") - 1
 }
 
 impl World {
-    /// The sets that may still count: of each log the last committed one, and all after it.
+    /// Returns the voter sets that are or may become effective: the last committed set in each log
+    /// and all later ones.
     fn sets_that_may_count(&self) -> Vec<&Set> {
         let committed = self.checkers.committed.log().end();
         let nodes = 0..self.scenario.nodes();
@@ -31,25 +33,27 @@ impl World {
         sets.collect()
     }
 
-    /// Whether the log of a node names voters.
+    /// Returns whether a node's flushed log contains a voter set.
     pub(crate) fn has_voters_in_log(&self, node: usize) -> bool {
         let mut entries = self.checkers.logs[node].flushed().entries().iter();
         entries.any(|entry| entry.is_control && self.voters.by_content.contains_key(&entry.content))
     }
 
-    /// Whether any log names voters, or the quorum was formatted with them.
+    /// Returns whether membership is dynamic, because a log contains a voter set or the quorum was
+    /// formatted with one.
     pub(crate) fn are_voters_moving(&self) -> bool {
         self.voters.are_logged || !self.sets_that_may_count().is_empty()
     }
 
-    /// Whether the voters have a majority without `node` and without the nodes that are out
-    /// already. No other node may be about to change them: it cannot foresee a fault.
+    /// Returns whether every potentially effective voter set keeps a healthy majority without
+    /// `node`. Returns false while another node is changing the voters, because that node cannot
+    /// anticipate the fault.
     pub(crate) fn can_do_without(&self, node: usize) -> bool {
         let is_sound = |key: &&ReplicaKey| {
-            let place = place_of_id(key.id);
+            let place = index_of_id(key.id);
             let other = &self.nodes[place];
             place != node
-                && key.matches(other.claim.replica)
+                && key.matches(other.node_config.replica)
                 && other.outage.is_none()
                 && other.loss == Loss::Nothing
                 && !other.is_damaged()
@@ -57,7 +61,7 @@ impl World {
         };
         let has_majority =
             |voters: &[ReplicaKey]| voters.iter().filter(is_sound).count() > voters.len() / 2;
-        // The core of a node may be a step ahead of its log.
+        // A node's Raft core may already use a voter set that its log does not show yet.
         let core_can = |(place, other): (usize, &Node)| {
             let Some(running) = &other.running else {
                 return true;
@@ -75,7 +79,7 @@ impl World {
             && (!has_first || has_majority(&self.voters.first))
     }
 
-    /// Whether a set that may count has a voter with this disk.
+    /// Returns whether `key` is in any voter set that is or may become effective.
     pub(crate) fn is_some_voter(&self, key: ReplicaKey) -> bool {
         let sets = self.sets_that_may_count();
         sets.iter().any(|set| set.voters.contains(&key))
@@ -86,21 +90,21 @@ impl World {
         self.checkers.committed.log().end().0 == 0
     }
 
-    /// The core of the newest leader.
+    /// Returns the Raft core of the leader with the highest epoch.
     pub(crate) fn leading_core(&self) -> Option<&Raft> {
         let running = self.nodes[self.leader()?].running.as_ref();
         running.map(|running| running.member.replica.raft())
     }
 
-    /// Whether a node has a request to change the voters.
+    /// Returns whether any node has a pending request to change the voters.
     pub(crate) fn is_change_asked(&self) -> bool {
         let running = self.own_nodes().iter().flat_map(|node| &node.running);
         let mut changes = running.flat_map(|running| running.changes.values());
         changes.any(Change::changes_voters)
     }
 
-    /// Whether the leader has no request to carry out and no step to take, and the last step is
-    /// committed.
+    /// Returns whether there is a leader whose latest voter set is committed, with no voter change
+    /// or reassignment pending.
     pub(crate) fn are_voters_settled(&self) -> bool {
         !self.is_change_asked()
             && self.leading_core().is_some_and(|raft| {
@@ -110,9 +114,10 @@ impl World {
             })
     }
 
-    /// The operator changes the voters or the policy.
+    /// Requests a random voter or cleanup policy change if one is allowed now, and schedules the
+    /// next attempt.
     pub(crate) fn operate_voters(&mut self) {
-        if !matches!(self.phase, Phase::Faults | Phase::Lull { .. }) {
+        if !matches!(self.phase, Phase::Faults | Phase::Quiet { .. }) {
             return self.end_reassignment();
         }
         let pause = self.rng.pick(&INTERVALS);
@@ -124,7 +129,8 @@ impl World {
         }
     }
 
-    /// The operator waits for the end of a lost disk, a damaged snapshot and a stray.
+    /// Returns whether the operator may change the voters now. Changes wait while a disk is lost, a
+    /// snapshot is damaged or a stray process is running.
     pub(crate) fn may_change_voters(&self) -> bool {
         let mut nodes = self.own_nodes().iter();
         self.phase == Phase::Faults
@@ -144,7 +150,7 @@ impl World {
             return Some(Change::Reassign(voter_ids(&self.scenario)));
         }
         let any = self.rng.index(self.scenario.nodes());
-        let key = self.nodes[any].claim.replica;
+        let key = self.nodes[any].node_config.replica;
         Some(match self.rng.below(10) {
             0..3 if current.contains(&key) => Change::Remove(key),
             0..3 => Change::Add(key),
@@ -152,7 +158,7 @@ impl World {
             4..7 => Change::Policy(self.some_policy()),
             _ => {
                 let mut target: Vec<NodeId> = (0..self.scenario.nodes()).map(id_of).collect();
-                // Larger sets are more likely: only they survive a lasting fault.
+                // Prefer larger sets, because only they can tolerate a lasting fault.
                 let sizes = [0, 1].map(|_| 1 + self.rng.index(target.len().min(7)));
                 while target.len() > sizes[0].max(sizes[1]) {
                     target.remove(self.rng.index(target.len()));
@@ -162,35 +168,37 @@ impl World {
         })
     }
 
-    /// The faults are over. The operator cancels a reassignment only if it waits for a lost disk.
-    /// The second cancel stops it where it is.
+    /// Periodically cancels a reassignment that waits for a lost disk, once fault injection is
+    /// over. A second cancellation stops the reassignment at its current voter set.
     fn end_reassignment(&mut self) {
         if !matches!(self.phase, Phase::Recovering { .. } | Phase::Healed { .. }) {
             return;
         }
         self.queue.push(self.now + S, Event::Voters);
-        self.cancel_if_hopeless();
+        self.cancel_if_stuck();
     }
 
-    fn cancel_if_hopeless(&mut self) {
+    fn cancel_if_stuck(&mut self) {
         let record = self.leading_core().and_then(Raft::voters_record);
         let reassignment = record.and_then(|record| record.reassignment.as_ref());
-        let is_lost = |key: &ReplicaKey| self.nodes[place_of_id(key.id)].claim.replica != *key;
+        let is_lost =
+            |key: &ReplicaKey| self.nodes[index_of_id(key.id)].node_config.replica != *key;
         if reassignment.is_some_and(|known| known.target.iter().any(is_lost)) {
             self.ask(Change::Cancel);
         }
     }
 
-    /// Asks the leader to put a new disk in the place of one that is lost.
+    /// Requests a reassignment that replaces a voter's lost directory with its new one. If a change
+    /// is still pending, only cancels a reassignment that cannot finish.
     pub(crate) fn ask_to_replace(&mut self) {
         if self.are_voters_settled() {
             self.ask(Change::Reassign(self.voters_of_leader()));
         } else {
-            self.cancel_if_hopeless();
+            self.cancel_if_stuck();
         }
     }
 
-    /// The ids of the voters, as the leader has them.
+    /// Returns the ids in the leader's voter set, or the initial voters if there is no leader.
     pub(crate) fn voters_of_leader(&self) -> Vec<NodeId> {
         let keys = self.leading_core().map(keys_of);
         let keys = keys.unwrap_or_else(|| self.voters.first.clone());

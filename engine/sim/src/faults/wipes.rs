@@ -1,25 +1,28 @@
-//! Somebody empties the disk of a node, runs its first command again and starts it at once.
+//! A fault that wipes a node's disk, repeats its original format command and restarts it
+//! immediately.
 //!
-//! With fixed voters the node returns with a new directory id, and with `--initial-controllers`
-//! with its old one. If the command names no other voter, the node begins a second history at its
-//! old address. That process is a stray: the checkers accept nothing from it.
+//! With a static voter set the node returns with a new directory id, and with
+//! `--initial-controllers` it keeps the old one. If the command names no other voter, the node
+//! starts a second log history at its old address. That process is modelled as a stray, so the
+//! checkers accept nothing from it.
 
 use crate::checkers::Violation;
-use crate::faults::voters::place_of_id;
+use crate::faults::voters::index_of_id;
 use crate::rng::Rng;
 use crate::scenario::FirstCommand;
 use crate::world::node::{Loss, Node};
 use crate::world::queue::{MS, S};
-use crate::world::setup::{Claim, formatted_disk, id_of, log_dir};
-use crate::world::{Sequel, World};
+use crate::world::setup::{NodeConfig, formatted_disk, id_of, log_dir};
+use crate::world::{FollowUp, World};
 use quorate_raft::DirectoryId;
 use quorate_storage::{read_history, read_voter_holders};
 
 impl World {
-    /// Picks one of the first voters for a wipe. Before it, another node may lose its link to the
-    /// leader: that one lags, and an empty voter could elect it.
+    /// Schedules a wipe of one of the initial voters. Also cuts `lagging` off from the leader, to
+    /// create an outdated candidate that the wiped voter could elect. Returns false if the fault
+    /// must be postponed.
     pub(crate) fn prepare_wipe(&mut self, lagging: usize, rng: &mut Rng) -> bool {
-        let node = place_of_id(rng.pick(&self.voters.first).id);
+        let node = index_of_id(rng.pick(&self.voters.first).id);
         if !self.may_wipe(node) {
             return false;
         }
@@ -27,12 +30,13 @@ impl World {
             let until = self.now + 3 * self.scenario.fetch_timeout_ms() * MS;
             self.network.cut(leader, lagging, until);
         }
-        self.later(rng.below(300 * MS), Sequel::Wipe(node));
+        self.later(rng.below(300 * MS), FollowUp::Wipe(node));
         true
     }
 
-    /// A node can refuse an emptied voter only if it has met that voter, and another history only
-    /// if it has one itself.
+    /// Returns whether the quorum can tolerate a wipe of `node`. A node can reject a wiped voter
+    /// only if it has seen that voter before, and a foreign history only if it has its own history
+    /// id.
     fn may_wipe(&self, node: usize) -> bool {
         let has_history = |other: &Node| {
             let stored = read_history(&other.disk.durable_only(), &log_dir());
@@ -41,7 +45,7 @@ impl World {
                 && stored.is_ok_and(|stored| stored.history.id != 0)
         };
         self.nodes[self.scenario.nodes()].running.is_none()
-            && !self.scenario.has_nameless_processes()
+            && !self.scenario.ignores_process_ids()
             && self.nodes[node].outage.is_none()
             && self.nodes[node].is_up()
             && self.can_do_without(node)
@@ -49,18 +53,22 @@ impl World {
             && self.is_met_by_voters(node)
     }
 
-    /// Whether all other voters have met `node`, if it is a voter and processes have names.
+    /// Returns whether all other voters have persisted the identity of `node`. Always true for an
+    /// observer, or if process identities are disabled.
     pub(crate) fn is_met_by_voters(&self, node: usize) -> bool {
         let voters = self.voters_of_leader();
-        let mut others = voters.iter().map(|id| place_of_id(*id));
-        self.scenario.has_nameless_processes()
+        let mut others = voters.iter().map(|id| index_of_id(*id));
+        self.scenario.ignores_process_ids()
             || !voters.contains(&id_of(node))
             || others.all(|other| other == node || self.has_met(other, node))
     }
 
-    /// Whether `other` has stored the data directory of `node`, and its current start.
+    /// Returns whether `other` has persisted the directory id and the current start id of `node`.
     fn has_met(&self, other: usize, node: usize) -> bool {
-        let (disk, own) = (&self.nodes[other].disk, self.nodes[other].claim.replica);
+        let (disk, own) = (
+            &self.nodes[other].disk,
+            self.nodes[other].node_config.replica,
+        );
         let holders = read_voter_holders(&disk.durable_only(), &log_dir(), own.directory_id);
         let process = &self.nodes[node].process;
         let held = (process.replica.directory_id, process.start);
@@ -76,38 +84,40 @@ impl World {
         let command = self.scenario.first_command();
         let text = format_args!("is formatted again: {command:?}");
         self.trace.say(self.now, node, text);
-        let mut claim = Claim::rightful(&self.scenario, id_of(node), self.nodes[node].disks + 1);
+        let mut node_config =
+            NodeConfig::new(&self.scenario, id_of(node), self.nodes[node].disks + 1);
         match command {
             FirstCommand::FixedVoters => self.stats.wipes_fixed += 1,
             FirstCommand::Start => self.stats.wipes_start += 1,
             FirstCommand::Standalone => self.stats.wipes_standalone += 1,
             FirstCommand::InitialControllers => {
                 self.stats.wipes_initial += 1;
-                claim = Claim::rightful(&self.scenario, id_of(node), 0);
+                node_config = NodeConfig::new(&self.scenario, id_of(node), 0);
             }
         }
-        self.later(rng.between(S, 5 * S), Sequel::Lull);
+        self.later(rng.between(S, 5 * S), FollowUp::QuietPeriod);
         if self.voters.first.len() == 1 {
-            self.begin_second_history(node, claim, rng);
+            self.begin_second_history(node, node_config, rng);
             return Ok(());
         }
-        let disk = formatted_disk(&self.scenario, &claim);
-        self.insert_disk(node, claim, disk)
+        let disk = formatted_disk(&self.scenario, &node_config);
+        self.insert_disk(node, node_config, disk)
     }
 
-    fn begin_second_history(&mut self, node: usize, mut claim: Claim, rng: &mut Rng) {
+    fn begin_second_history(&mut self, node: usize, mut node_config: NodeConfig, rng: &mut Rng) {
         if self.scenario.first_command() != FirstCommand::InitialControllers {
-            claim.replica.directory_id = DirectoryId(std::array::from_fn(|_| rng.next_u64() as u8));
+            node_config.replica.directory_id =
+                DirectoryId(std::array::from_fn(|_| rng.next_u64() as u8));
         }
         let place = self.scenario.nodes();
         self.nodes[place].id = id_of(node);
         self.nodes[place].address = self.nodes[node].address.clone();
-        self.nodes[place].disk = formatted_disk(&self.scenario, &claim);
+        self.nodes[place].disk = formatted_disk(&self.scenario, &node_config);
         self.make_unique(&self.nodes[place].disk);
         self.nodes[place].flipped = None;
-        self.nodes[place].claim = claim;
+        self.nodes[place].node_config = node_config;
         self.has_second_history = self.begin_stray(rng.next_u64());
-        // A node that restarts must know its history from its disk alone.
+        // A restarted node must be able to identify its history from its disk alone.
         for other in 0..self.scenario.nodes() {
             if rng.chance(500) {
                 self.crash_and_restart(other, rng);
@@ -115,7 +125,8 @@ impl World {
         }
     }
 
-    /// The operator notices the mistake and stops the second history. A proper format follows.
+    /// Stops the wiped node that has formed its own quorum. The operator reformats it correctly
+    /// later.
     pub(crate) fn end_second_history(&mut self) {
         if std::mem::take(&mut self.has_second_history) {
             self.stop_stray();

@@ -1,10 +1,10 @@
-//! Producers and consumers of the real quorum. They ask each voter directly, by ways that are never
-//! cut, and tell the judge what they did and what they were told.
+//! Producers and consumers for a quorum of real processes. They connect to the voters directly,
+//! bypassing the faulty links, and report their requests and responses to the checkers.
 //!
-//! Each consumer stays with one voter, whoever leads: so a leader that was replaced and does not
-//! know it is asked on and on, and must not pass its past off as the present.
+//! Each consumer stays with one voter regardless of leadership. A leader that is unaware of having
+//! been deposed therefore keeps receiving reads, and must not answer them with stale data.
 
-use super::judge::Judge;
+use super::verifier::Verifier;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, NodeId, Offset};
 use quorate_sim::checkers::Violation;
@@ -21,21 +21,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// A client that hears nothing for so long gives up.
-const PATIENCE: Duration = Duration::from_millis(800);
-/// Between two batches of a producer: up to so many ms.
+/// The request timeout of a client.
+const TIMEOUT: Duration = Duration::from_millis(800);
+/// The upper bound of the random delay between a producer's batches.
 const PACE_MS: u64 = 8;
-/// Before somebody who was refused asks again.
+/// The backoff after a failed request.
 const RETRY: Duration = Duration::from_millis(10);
-/// How long a reader lets a voter hold its response, in ms.
+/// The `max_wait_ms` of a reader's Fetch requests.
 const READ_WAIT_MS: i32 = 50;
 const READ_BYTES: i32 = 256 * 1024;
-/// Of 1000 reads, those that begin somewhere else.
+/// The probability, per mille, that a reader seeks to a random offset before a read.
 const JUMPS_PER_MILLE: u64 = 5;
 
-/// Producers whose batches have no numbers.
+/// The number of non-idempotent producers.
 const PLAIN: usize = 6;
-/// Idempotent producers.
+/// The number of idempotent producers.
 const NUMBERED: usize = 2;
 
 /// Kafka's id of the metadata topic.
@@ -44,7 +44,7 @@ const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 /// A voter's id and the port of its client listener.
 pub(super) type Server = (NodeId, u16);
 
-/// Running clients.
+/// Handles to the running producer and consumer threads.
 pub(super) struct Clients {
     stop: Arc<AtomicBool>,
     producers: Vec<JoinHandle<()>>,
@@ -53,10 +53,10 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Some producers, and a consumer for each voter.
+    /// Starts the producers and one consumer per voter.
     pub(super) fn start(
         servers: &[Server],
-        judge: &Arc<Judge>,
+        verifier: &Arc<Verifier>,
         batches: &Arc<Mutex<Batches>>,
         rng: &mut Rng,
     ) -> Self {
@@ -67,7 +67,7 @@ impl Clients {
                 servers: servers.to_vec(),
                 target: rng.index(servers.len()),
                 connection: None,
-                judge: Arc::clone(judge),
+                verifier: Arc::clone(verifier),
                 batches: Arc::clone(batches),
                 rng: rng.fork(),
                 stop: Arc::clone(&stop),
@@ -80,7 +80,7 @@ impl Clients {
                 server,
                 connection: None,
                 position: Offset(0),
-                judge: Arc::clone(judge),
+                verifier: Arc::clone(verifier),
                 rng: rng.fork(),
                 stop: Arc::clone(&stop_reading),
             };
@@ -95,7 +95,7 @@ impl Clients {
         }
     }
 
-    /// No new batches; returns when none is under way any more.
+    /// Stops the producers and waits for their in-flight requests to finish.
     pub(super) fn stop_producing(&mut self) {
         self.stop.store(true, Ordering::Release);
         for producer in self.producers.drain(..) {
@@ -103,7 +103,7 @@ impl Clients {
         }
     }
 
-    /// Ends the readers as well.
+    /// Stops all producers and consumers.
     pub(super) fn stop(mut self) {
         self.stop_producing();
         self.stop_reading.store(true, Ordering::Release);
@@ -113,23 +113,23 @@ impl Clients {
     }
 }
 
-/// What a producer is told.
-enum Told {
-    /// Committed, and where, if the node knows.
+/// The outcome of a Produce request.
+enum ProduceOutcome {
+    /// The batch is committed. Holds its offset, if the node reported one.
     Committed(Option<Offset>),
-    /// Maybe it is there, maybe not.
+    /// The batch may or may not be committed.
     Unknown,
-    /// It will never be taken.
+    /// The batch was rejected with a non-retriable error.
     Refused(ErrorCode),
 }
 
 struct Producer {
     number: usize,
     servers: Vec<Server>,
-    /// Index of whom it takes for the leader.
+    /// The index of the server that the producer believes to be the leader.
     target: usize,
     connection: Option<BlockingClient>,
-    judge: Arc<Judge>,
+    verifier: Arc<Verifier>,
     batches: Arc<Mutex<Batches>>,
     rng: Rng,
     stop: Arc<AtomicBool>,
@@ -150,13 +150,13 @@ impl Producer {
     fn produce_plainly(&mut self) {
         while !self.is_over() {
             let produced = self.batches().next(self.number, wall_ms());
-            self.judge.on_sent(&produced, false);
+            self.verifier.on_sent(&produced, false);
             self.send(&produced);
             sleep(Duration::from_millis(self.rng.below(PACE_MS)));
         }
     }
 
-    /// Each batch until it is there, then the next.
+    /// Sends idempotent batches one at a time, retrying each until it is acknowledged.
     fn produce_numbered(&mut self) {
         let Some((id, epoch)) = self.producer_id() else {
             return;
@@ -168,7 +168,7 @@ impl Producer {
                 .batches()
                 .next_numbered(self.number, wall_ms(), numbers);
             sequence = sequence_after(sequence, i32::try_from(produced.records).expect("few"));
-            self.judge.on_sent(&produced, true);
+            self.verifier.on_sent(&produced, true);
             while !self.send(&produced) && !self.is_over() {}
             sleep(Duration::from_millis(self.rng.below(PACE_MS)));
         }
@@ -185,30 +185,31 @@ impl Producer {
                 Ok(ApiResponse::InitProducerId(response)) if response.error_code.is_none() => {
                     return Some((response.producer_id, response.producer_epoch));
                 }
-                _ => self.look_elsewhere(),
+                _ => self.switch_server(),
             }
         }
         None
     }
 
-    /// Sends a batch once. Whether it is there for sure.
+    /// Sends a batch once and returns whether it was acknowledged.
     fn send(&mut self, produced: &Produced) -> bool {
         match self.produce(produced) {
-            Told::Committed(offset) => {
-                self.judge.on_acknowledged(produced, offset);
+            ProduceOutcome::Committed(offset) => {
+                self.verifier.on_acknowledged(produced, offset);
                 return true;
             }
-            Told::Unknown => self.look_elsewhere(),
-            Told::Refused(error) => {
+            ProduceOutcome::Unknown => self.switch_server(),
+            ProduceOutcome::Refused(error) => {
                 let (op, node) = (produced.op, self.servers[self.target].0);
-                self.judge.accuse(Violation::Refused { op, node, error });
-                self.look_elsewhere();
+                self.verifier
+                    .report_violation(Violation::Refused { op, node, error });
+                self.switch_server();
             }
         }
         false
     }
 
-    fn produce(&mut self, produced: &Produced) -> Told {
+    fn produce(&mut self, produced: &Produced) -> ProduceOutcome {
         let request = ProduceRequest {
             acks: -1,
             timeout_ms: 10_000,
@@ -225,7 +226,7 @@ impl Producer {
             ..ProduceRequest::default()
         };
         let Ok(ApiResponse::Produce(response)) = self.ask(&request.into()) else {
-            return Told::Unknown;
+            return ProduceOutcome::Unknown;
         };
         let partitions = response
             .responses
@@ -236,13 +237,13 @@ impl Producer {
             .next()
             .expect("an answer for the partition");
         match partition.error_code {
-            ErrorCode::NONE => Told::Committed(Some(partition.base_offset)),
-            ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Told::Committed(None),
+            ErrorCode::NONE => ProduceOutcome::Committed(Some(partition.base_offset)),
+            ErrorCode::DUPLICATE_SEQUENCE_NUMBER => ProduceOutcome::Committed(None),
             ErrorCode::NOT_LEADER_OR_FOLLOWER
             | ErrorCode::REQUEST_TIMED_OUT
             | ErrorCode::BROKER_NOT_AVAILABLE
-            | ErrorCode::NOT_ENOUGH_REPLICAS => Told::Unknown,
-            error => Told::Refused(error),
+            | ErrorCode::NOT_ENOUGH_REPLICAS => ProduceOutcome::Unknown,
+            error => ProduceOutcome::Refused(error),
         }
     }
 
@@ -250,7 +251,7 @@ impl Producer {
         ask(&mut self.connection, self.servers[self.target].1, request)
     }
 
-    fn look_elsewhere(&mut self) {
+    fn switch_server(&mut self) {
         self.target = self.rng.index(self.servers.len());
         self.connection = None;
         sleep(RETRY);
@@ -261,7 +262,7 @@ struct Reader {
     server: Server,
     connection: Option<BlockingClient>,
     position: Offset,
-    judge: Arc<Judge>,
+    verifier: Arc<Verifier>,
     rng: Rng,
     stop: Arc<AtomicBool>,
 }
@@ -269,7 +270,7 @@ struct Reader {
 impl Reader {
     fn run(mut self) {
         while !self.stop.load(Ordering::Acquire) {
-            let known = self.judge.known();
+            let known = self.verifier.known();
             if self.rng.chance(JUMPS_PER_MILLE) {
                 let below = self.rng.below(known.0.unsigned_abs());
                 self.position = Offset(below.cast_signed());
@@ -277,14 +278,15 @@ impl Reader {
             match self.read() {
                 Some(response) => {
                     let (node, from) = (self.server.0, self.position);
-                    self.position = self.judge.on_read(node, from, known, &response);
+                    self.position = self.verifier.on_read(node, from, known, &response);
                 }
                 None => sleep(RETRY),
             }
         }
     }
 
-    /// A response that says something of the log; `None` from who does not lead, or not at all.
+    /// Fetches from the current position. Returns `None` if the request fails with any error other
+    /// than `OFFSET_OUT_OF_RANGE`.
     fn read(&mut self) -> Option<FetchPartitionResponse> {
         let request = FetchRequest {
             max_wait_ms: READ_WAIT_MS,
@@ -316,7 +318,7 @@ impl Reader {
     }
 }
 
-/// Asks on a connection that is made when there is none, and given up when it fails.
+/// Sends a request, connecting first if necessary. The connection is dropped on failure.
 fn ask(
     connection: &mut Option<BlockingClient>,
     port: u16,
@@ -328,7 +330,7 @@ fn ask(
             "127.0.0.1",
             port,
             "quorate-sim",
-            PATIENCE,
+            TIMEOUT,
             &Default::default(),
         )?,
     };

@@ -1,7 +1,7 @@
-//! Does to the voters what a plan says, and undoes it.
+//! Injects planned faults into real voter processes and reverts them later.
 
 use super::disks::{copy_log, forget, read_log};
-use super::judge::Judge;
+use super::verifier::Verifier;
 use quorate_raft::NodeId;
 use quorate_sim::checkers::{LogCopy, Violation};
 use quorate_sim::{Fault, Planned, Rng};
@@ -14,14 +14,14 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How long a fault lasts, in ms: long enough for an election, or for none.
+/// The ranges of fault durations. Some are long enough to trigger an election and some are not.
 const LENGTHS_MS: [(u64, u64); 4] = [(20, 200), (200, 1_500), (1_500, 3_500), (3_500, 6_000)];
-/// How long a process may take to end when it is told to.
-const END_PATIENCE: Duration = Duration::from_secs(10);
-/// Between two looks whether one has ended.
+/// How long a process may take to exit after it is signalled.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The polling interval while waiting for a process to exit.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// What is to be undone.
+/// An action that reverts a fault.
 #[derive(Clone, Debug)]
 enum Repair {
     Start(NodeId),
@@ -29,27 +29,27 @@ enum Repair {
     Free(Vec<(NodeId, NodeId)>),
 }
 
-/// The one who kills, stops, cuts and mends.
+/// Controls the voter processes and their links in order to inject and revert faults.
 pub(super) struct Operator {
     voters: Voters,
-    judge: Arc<Judge>,
+    verifier: Arc<Verifier>,
     repairs: Vec<(Instant, Repair)>,
-    /// Voters that were told to end.
-    doomed: BTreeSet<NodeId>,
-    /// Voters whose log was read since they ended.
+    /// The voters that have been signalled to exit.
+    signalled: BTreeSet<NodeId>,
+    /// The voters whose log has been checked since they exited.
     examined: BTreeSet<NodeId>,
     orders: Vec<Child>,
-    /// There are copies of the logs, for disks that forget.
+    /// Whether the logs have been copied for `--forgetful-disks`.
     is_copied: bool,
 }
 
 impl Operator {
-    pub(super) fn new(voters: Voters, judge: Arc<Judge>) -> Self {
+    pub(super) fn new(voters: Voters, verifier: Arc<Verifier>) -> Self {
         Self {
             voters,
-            judge,
+            verifier,
             repairs: Vec::new(),
-            doomed: BTreeSet::new(),
+            signalled: BTreeSet::new(),
             examined: BTreeSet::new(),
             orders: Vec::new(),
             is_copied: false,
@@ -68,12 +68,12 @@ impl Operator {
     }
 
     fn start(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
-        self.doomed.remove(&id);
+        self.signalled.remove(&id);
         self.examined.remove(&id);
         Ok(self.voters.start(id)?)
     }
 
-    /// Lets something go wrong. Says what.
+    /// Injects a fault and returns a description of it.
     pub(super) fn fault(
         &mut self,
         planned: Planned,
@@ -99,9 +99,9 @@ impl Operator {
                 self.voters.network().break_connections(anybody);
                 return Ok(format!("all connections of voter {anybody} break"));
             }
-            Fault::CutLink => self.worsen(vec![(anybody, other)], cut(), length),
-            Fault::CutOff => self.worsen(some_ways(rng, anybody, &ids), cut(), length),
-            Fault::CutOffLeader => self.worsen(some_ways(rng, leader, &ids), cut(), length),
+            Fault::CutLink => self.degrade_links(vec![(anybody, other)], cut(), length),
+            Fault::CutOff => self.degrade_links(some_ways(rng, anybody, &ids), cut(), length),
+            Fault::CutOffLeader => self.degrade_links(some_ways(rng, leader, &ids), cut(), length),
             Fault::SlowLinks => {
                 let slow = Way {
                     delay: Duration::from_millis(rng.between(1, 60)),
@@ -112,7 +112,7 @@ impl Operator {
                     ..Way::default()
                 };
                 let way = rng.pick(&[slow, lossy]);
-                self.worsen(some_ways(rng, anybody, &ids), way, length)
+                self.degrade_links(some_ways(rng, anybody, &ids), way, length)
             }
             other => unreachable!("{other:?} is not available for real voters"),
         };
@@ -134,10 +134,10 @@ impl Operator {
         Ok(format!("voter {id} gets SIGTERM"))
     }
 
-    /// Sends a signal that ends the process, unless it has ended already.
+    /// Sends a terminating signal to a voter, unless it has already exited.
     fn end(&mut self, id: NodeId, signal: Signal) -> Result<(), Box<dyn Error>> {
         if self.voters.is_running(id)? {
-            self.doomed.insert(id);
+            self.signalled.insert(id);
             self.voters.signal(id, signal)?;
         }
         Ok(())
@@ -161,7 +161,7 @@ impl Operator {
         Ok(format!("an operator moves leadership to voter {to}"))
     }
 
-    fn worsen(&mut self, ways: Vec<(NodeId, NodeId)>, way: Way, length: Duration) -> String {
+    fn degrade_links(&mut self, ways: Vec<(NodeId, NodeId)>, way: Way, length: Duration) -> String {
         for &(from, to) in &ways {
             self.voters.network().set_way(from, to, way);
         }
@@ -178,10 +178,11 @@ impl Operator {
         self.repairs.push((Instant::now() + length, repair));
     }
 
-    /// Undoes what is due, and looks at everybody. To be called every few ms.
-    pub(super) fn attend(&mut self) -> Result<(), Box<dyn Error>> {
+    /// Checks for unexpected exits and reverts expired faults. Must be called every few
+    /// milliseconds.
+    pub(super) fn poll(&mut self) -> Result<(), Box<dyn Error>> {
         for id in self.ids() {
-            self.look_after(id)?;
+            self.check_exit(id)?;
         }
         self.orders
             .retain_mut(|order| matches!(order.try_wait(), Ok(None)));
@@ -196,8 +197,8 @@ impl Operator {
     fn repair(&mut self, repair: Repair) -> Result<(), Box<dyn Error>> {
         match repair {
             Repair::Start(id) if self.voters.is_running(id)? => {
-                if self.doomed.contains(&id) {
-                    // It takes its time.
+                if self.signalled.contains(&id) {
+                    // The process has not exited yet.
                     self.repair_in(PAUSE, Repair::Start(id));
                 }
             }
@@ -218,37 +219,37 @@ impl Operator {
         Ok(())
     }
 
-    /// Notices the end of a process; one that nobody wished for is a fault of its own.
-    fn look_after(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
+    /// Reports a violation if a voter has exited without being signalled.
+    fn check_exit(&mut self, id: NodeId) -> Result<(), Box<dyn Error>> {
         let Some(status) = self.voters.ended(id)? else {
             return Ok(());
         };
-        if !self.doomed.contains(&id) {
+        if !self.signalled.contains(&id) {
             let messages = std::fs::read_to_string(self.voters.messages(id))?;
             let last = messages.lines().last().unwrap_or("it left no message");
             let what = format!("voter {id} stopped unexpectedly ({status}): {last}");
-            self.judge.accuse(Violation::Panicked(what));
+            self.verifier.report_violation(Violation::Panicked(what));
         }
         Ok(())
     }
 
-    /// Reads the log of a voter that does not run, and has it judged.
+    /// Reads the log of a stopped voter and passes it to the checkers.
     fn examine(&mut self, id: NodeId) -> Result<LogCopy, Box<dyn Error>> {
         match read_log(id, &self.voters.log_dir(id))? {
             Ok(log) => {
                 if self.examined.insert(id) {
-                    self.judge.on_stopped(id, &log);
+                    self.verifier.on_stopped(id, &log);
                 }
                 Ok(log)
             }
             Err(violation) => {
-                self.judge.accuse(violation.clone());
+                self.verifier.report_violation(violation.clone());
                 Err(violation.into())
             }
         }
     }
 
-    /// Ends everything that goes wrong.
+    /// Reverts all active faults.
     pub(super) fn heal(&mut self) -> Result<(), Box<dyn Error>> {
         self.voters.network().heal();
         for (_, repair) in std::mem::take(&mut self.repairs) {
@@ -257,12 +258,12 @@ impl Operator {
         Ok(())
     }
 
-    /// Whether all processes run and none is about to end.
-    pub(super) fn is_whole(&self) -> bool {
-        self.repairs.is_empty() && self.doomed.is_empty()
+    /// Returns whether all faults are reverted and all signalled voters have been restarted.
+    pub(super) fn is_healed(&self) -> bool {
+        self.repairs.is_empty() && self.signalled.is_empty()
     }
 
-    /// Ends all processes and gives their logs.
+    /// Stops all voters with `signal` and returns their logs.
     pub(super) fn end_all(
         &mut self,
         signal: Signal,
@@ -271,11 +272,11 @@ impl Operator {
         for id in self.ids() {
             self.end(id, signal)?;
         }
-        let patience = Instant::now() + END_PATIENCE;
+        let deadline = Instant::now() + EXIT_TIMEOUT;
         for id in self.ids() {
             while self.voters.is_running(id)? {
-                if Instant::now() > patience {
-                    return Err(format!("voter {id} does not stop within {END_PATIENCE:?}").into());
+                if Instant::now() > deadline {
+                    return Err(format!("voter {id} does not stop within {EXIT_TIMEOUT:?}").into());
                 }
                 sleep(PAUSE);
             }
@@ -284,8 +285,9 @@ impl Operator {
         logs.collect()
     }
 
-    /// Power fails, and no disk has kept what it had flushed since this was done last. No quorum
-    /// survives that, and the judge must notice.
+    /// Kills and restarts all voters. The first call copies their logs, and later calls roll the
+    /// logs back to those copies. No quorum survives this loss of flushed data, so the checkers
+    /// must report it.
     pub(super) fn forget(&mut self) -> Result<(), Box<dyn Error>> {
         self.end_all(Signal::KILL)?;
         for id in self.ids() {
@@ -308,7 +310,7 @@ fn cut() -> Way {
     }
 }
 
-/// The ways from a voter, to it, or both.
+/// Returns a voter's outgoing links, incoming links or both, chosen at random.
 fn some_ways(rng: &mut Rng, voter: NodeId, ids: &[NodeId]) -> Vec<(NodeId, NodeId)> {
     let others = || ids.iter().copied().filter(|id| *id != voter);
     let from = others().map(|other| (voter, other));

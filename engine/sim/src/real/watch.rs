@@ -1,7 +1,7 @@
-//! Asks every voter again and again whether it leads, and how far everybody is.
+//! Polls every voter with DescribeQuorum to track leadership and replication progress.
 
 use super::clients::Server;
-use super::judge::Judge;
+use super::verifier::Verifier;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{NodeId, Offset};
 use quorate_testbed::TOPIC;
@@ -13,35 +13,35 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-/// Between two questions to a voter.
+/// The interval between polls of a voter.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long it may take to respond.
-const PATIENCE: Duration = Duration::from_millis(300);
-/// A response is of no use after this.
+/// The request timeout of a poll.
+const TIMEOUT: Duration = Duration::from_millis(300);
+/// The age after which a response is considered stale.
 const FRESH: Duration = Duration::from_millis(500);
 
-/// What leaders say, by their ids.
+/// The latest response from each voter that claims to lead, with its arrival time.
 type Claims = Mutex<BTreeMap<NodeId, (Instant, DescribeQuorumPartitionResponse)>>;
 
-/// Its threads end with it.
+/// A handle to the polling threads, which stop when it is dropped.
 pub(super) struct Watch {
     claims: Arc<Claims>,
     stop: Arc<AtomicBool>,
 }
 
 impl Watch {
-    pub(super) fn start(servers: &[Server], judge: &Arc<Judge>) -> Self {
+    pub(super) fn start(servers: &[Server], verifier: &Arc<Verifier>) -> Self {
         let watch = Self {
             claims: Arc::default(),
             stop: Arc::default(),
         };
         for &(id, port) in servers {
             let (claims, stop) = (Arc::clone(&watch.claims), Arc::clone(&watch.stop));
-            let judge = Arc::clone(judge);
+            let verifier = Arc::clone(verifier);
             spawn(move || {
                 while !stop.load(Ordering::Acquire) {
-                    // It may be dead, or stand still.
-                    let _ = ask_on(id, port, &judge, &claims, &stop);
+                    // Errors are expected, because the voter may be dead or suspended.
+                    let _ = ask_on(id, port, &verifier, &claims, &stop);
                     sleep(PAUSE);
                 }
             });
@@ -49,7 +49,7 @@ impl Watch {
         watch
     }
 
-    /// The response of the leader of the newest epoch, if one has responded lately.
+    /// Returns the response from the leader with the highest epoch, ignoring stale responses.
     pub(super) fn leader(&self) -> Option<DescribeQuorumPartitionResponse> {
         let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
         let fresh = claims.values().filter(|(at, _)| at.elapsed() < FRESH);
@@ -57,7 +57,7 @@ impl Watch {
         newest.map(|(_, claim)| claim.clone())
     }
 
-    /// The end of the log, if all voters have all of it and it is committed.
+    /// Returns the high watermark if every voter's log ends exactly there.
     pub(super) fn end_of_all(&self) -> Option<Offset> {
         let leader = self.leader()?;
         let end = leader.high_watermark;
@@ -77,21 +77,21 @@ impl Drop for Watch {
 fn ask_on(
     id: NodeId,
     port: u16,
-    judge: &Judge,
+    verifier: &Verifier,
     claims: &Claims,
     stop: &AtomicBool,
 ) -> io::Result<()> {
     let mut client =
-        BlockingClient::connect("127.0.0.1", port, "watch", PATIENCE, &Default::default())?;
+        BlockingClient::connect("127.0.0.1", port, "watch", TIMEOUT, &Default::default())?;
     while !stop.load(Ordering::Acquire) {
-        let asked = judge.now();
+        let asked = verifier.now();
         let claim = client
             .describe_quorum(TOPIC)?
             .filter(|claim| claim.leader_id == id);
         let mut claims = claims.lock().unwrap_or_else(PoisonError::into_inner);
         match claim {
             Some(claim) => {
-                judge.on_leads(id, claim.leader_epoch, asked);
+                verifier.on_leads(id, claim.leader_epoch, asked);
                 claims.insert(id, (Instant::now(), claim));
             }
             None => {

@@ -1,6 +1,10 @@
-//! Carries the log writer's I/O out on the simulated disk, as the ring and the background thread of
-//! a node do: both writes of a group in any order, then one flush; blocking work one by one, beside
-//! it. Each step takes its time, and the node may be gone before the next.
+//! Executes a node's I/O on the simulated disk, in place of the ring and the background threads.
+//!
+//! A write group needs two writes, for the data and the mark, which may complete in either order,
+//! followed by one flush. The next group may be written while the previous one is being flushed.
+//! Background jobs run one at a time, concurrently with the groups. Every step takes simulated
+//! time, so the node can crash between steps. Successful flushes are reported to the durability
+//! checker.
 
 use crate::checkers::Violation;
 use crate::faults::plan::Phase;
@@ -20,21 +24,22 @@ use quorate_storage::{
 use std::io;
 use std::path::Path;
 
-/// Of 1000 groups, those whose writes and flush are done one after the other, so that something can
-/// happen in between. The others are done, or lost, as a whole.
+/// The probability, per mille, that a group's writes and flush are separate events, so that faults
+/// can occur between them. Full and overlapping groups always run this way; the rest are atomic.
 const STEPWISE_PER_MILLE: u64 = 150;
-/// The writes, the flush and the report.
+/// The number of steps of a write group: two writes, the flush and the completion.
 const GROUP_STEPS: u64 = 4;
-/// A slow disk takes so many times as long.
+/// The latency multiplier of a slow disk.
 const SLOW_FACTOR: u64 = 20;
-/// Between two steps of preparing a segment.
+/// The delay between two steps of preallocating a segment.
 const PREPARE_PAUSE: Nanos = 2 * MS;
-/// These stand for the choices that a node makes by its measurements.
+/// The zero-filling modes that the simulator cycles through. A real node chooses a mode from its
+/// measurements.
 const ZEROS: [Zeros; 4] = [Zeros::Write, Zeros::Write, Zeros::Yield, Zeros::Skip];
 const ZEROS_PERIOD: Nanos = 700 * MS;
 
 impl Running {
-    /// Where the group is that takes this step.
+    /// Returns the slot of the in-flight write group that `step` applies to.
     fn group_at(&mut self, step: GroupStep) -> &mut Option<Box<GroupInFlight>> {
         match step {
             GroupStep::Flush | GroupStep::Report => &mut self.flushing,
@@ -58,20 +63,20 @@ impl World {
         delay
     }
 
-    /// Starts what the writer wants to be done next.
+    /// Starts all I/O that the log writer has ready.
     pub(crate) fn start_io(&mut self, node: usize, running: &mut Running) {
         self.wait_for_room(running);
-        // The seeds that find a mutant were chosen with all zeros.
+        // The seeds that detect the mutants were chosen with zero-filling always on.
         if self.scenario.mutant.is_none() {
             let choice = (self.now / ZEROS_PERIOD) as usize + node;
             running.writer.set_zeros(ZEROS[choice % ZEROS.len()]);
         }
-        let life = self.nodes[node].life;
+        let incarnation = self.nodes[node].incarnation;
         while let Some(io) = running.writer.poll() {
             match io {
                 Io::Group(io) => {
                     assert!(running.group.is_none(), "one group is written at a time");
-                    // Only in steps can one be written while the one before is flushed.
+                    // A write can overlap the previous flush only if it runs in separate steps.
                     let overlaps = running.flushing.is_some();
                     self.stats.overlaps += u64::from(overlaps);
                     let is_full = io.data.len() >= self.scenario.group_bytes_max;
@@ -87,13 +92,20 @@ impl World {
                         (GroupStep::All, GROUP_STEPS)
                     };
                     let at = self.now + self.disk_delay(node) * steps / 2;
-                    self.queue.push(at, Event::Group { node, life, step });
+                    self.queue.push(
+                        at,
+                        Event::Group {
+                            node,
+                            incarnation,
+                            step,
+                        },
+                    );
                 }
                 Io::Job(job) if job.is_prepare() => running.background.prepare.push_back(job),
                 Io::Job(job) => running.background.tasks.push_back(Task::Storage(job)),
             }
         }
-        // A loop may be too busy to copy ahead.
+        // A real loop is sometimes too busy to fill the next group in advance.
         if self.rng.chance(700) {
             running.writer.fill_next_group();
         }
@@ -102,16 +114,16 @@ impl World {
 
     fn wait_for_room(&mut self, running: &mut Running) {
         if !running.writer.waits_for_room() {
-            running.room_again_at = None;
-        } else if running.room_again_at.is_some_and(|at| at <= self.now) {
-            running.room_again_at = None;
+            running.full_disk_retry_at = None;
+        } else if running.full_disk_retry_at.is_some_and(|at| at <= self.now) {
+            running.full_disk_retry_at = None;
             running.writer.try_again();
-        } else if running.room_again_at.is_none() {
-            running.room_again_at = Some(self.now + FULL_DISK_RETRY_MS * MS);
+        } else if running.full_disk_retry_at.is_none() {
+            running.full_disk_retry_at = Some(self.now + FULL_DISK_RETRY_MS * MS);
         }
     }
 
-    /// Lets the background thread begin its next task, if it has one and is idle.
+    /// Starts the next background task, if there is one and the thread is idle.
     fn start_background(&mut self, node: usize, running: &mut Running) {
         if running.background.is_busy() {
             return;
@@ -122,7 +134,7 @@ impl World {
             next = running.background.prepare.pop_front().map(Task::Storage);
             at += PREPARE_PAUSE;
         }
-        // The mistake shows only where votes are slow.
+        // This mutant is detectable only if persisting a vote is slow.
         let has_slow_votes =
             self.scenario.has_slow_votes || self.scenario.mutant == Some(Mutant::SlowVotesIgnored);
         if matches!(next, Some(Task::PersistElection { .. })) && has_slow_votes {
@@ -131,12 +143,12 @@ impl World {
         }
         if next.is_some() {
             running.background.current = next;
-            let life = self.nodes[node].life;
+            let incarnation = self.nodes[node].incarnation;
             self.queue.push(
                 at,
                 Event::Background {
                     node,
-                    life,
+                    incarnation,
                     is_done: false,
                 },
             );
@@ -146,16 +158,16 @@ impl World {
     pub(crate) fn on_group_step(
         &mut self,
         node: usize,
-        life: u64,
+        incarnation: u64,
         step: GroupStep,
     ) -> Result<(), Violation> {
-        if self.nodes[node].life != life {
+        if self.nodes[node].incarnation != incarnation {
             return Ok(());
         }
         let Some(running) = &mut self.nodes[node].running else {
             return Ok(());
         };
-        // Nothing goes on once the disk failed.
+        // A disk error has discarded the in-flight groups.
         let Some(mut group) = running.group_at(step).take() else {
             return Ok(());
         };
@@ -192,7 +204,7 @@ impl World {
             }
             Ok(None) => {
                 let result = Ok(());
-                self.give(node, Input::GroupDone { group, result });
+                self.deliver(node, Input::GroupDone { group, result });
             }
             Err(error) => {
                 (running.group, running.flushing) = (None, None);
@@ -204,13 +216,20 @@ impl World {
     }
 
     fn next_step(&mut self, node: usize, step: GroupStep) {
-        let life = self.nodes[node].life;
+        let incarnation = self.nodes[node].incarnation;
         let at = self.now + self.disk_delay(node) / 2;
-        self.queue.push(at, Event::Group { node, life, step });
+        self.queue.push(
+            at,
+            Event::Group {
+                node,
+                incarnation,
+                step,
+            },
+        );
     }
 
-    /// Begins to flush the group that is written, unless the one before it is being flushed. The
-    /// writer may give the next one meanwhile.
+    /// Starts flushing the written group unless the previous flush is still running, and then
+    /// starts the writer's next I/O.
     fn flush_next(&mut self, node: usize) {
         let Some(mut running) = self.nodes[node].running.take() else {
             return;
@@ -221,7 +240,8 @@ impl World {
         self.nodes[node].running = Some(running);
     }
 
-    /// The same, for a turn, which starts what comes next itself.
+    /// Starts flushing the written group unless the previous flush is still running. Returns
+    /// whether the next group can be written, which is left to the caller.
     pub(crate) fn begin_flush(&mut self, node: usize, running: &mut Running) -> bool {
         if running.flushing.is_none()
             && let Some(group) = running.group.take_if(|group| group.is_written)
@@ -264,10 +284,10 @@ impl World {
     pub(crate) fn on_background(
         &mut self,
         node: usize,
-        life: u64,
+        incarnation: u64,
         is_done: bool,
     ) -> Result<(), Violation> {
-        if self.nodes[node].life != life {
+        if self.nodes[node].incarnation != incarnation {
             return Ok(());
         }
         let Some(mut running) = self.nodes[node].running.take() else {
@@ -277,7 +297,7 @@ impl World {
             let result = running.background.result.take().expect("a task is done");
             self.start_background(node, &mut running);
             self.nodes[node].running = Some(running);
-            self.give(node, result);
+            self.deliver(node, result);
             return Ok(());
         }
         let task = running.background.current.take().expect("a task is begun");
@@ -302,7 +322,7 @@ impl World {
             at,
             Event::Background {
                 node,
-                life,
+                incarnation,
                 is_done: true,
             },
         );
@@ -340,7 +360,7 @@ impl World {
                 Input::HistoryWritten(write_history(disk, &log_dir(), &write))
             }
             Task::StoreHolders { version, holders } => {
-                let own = self.nodes[node].claim.replica.directory_id;
+                let own = self.nodes[node].node_config.replica.directory_id;
                 Input::HoldersStored {
                     version,
                     result: write_voter_holders(disk, &log_dir(), own, &holders),
@@ -356,7 +376,12 @@ impl World {
                 } else if are_voters_logged {
                     write_quorum_state_without_voters(disk, &log_dir(), &election)
                 } else {
-                    write_quorum_state(disk, &log_dir(), &election, &self.nodes[node].claim.voters)
+                    write_quorum_state(
+                        disk,
+                        &log_dir(),
+                        &election,
+                        &self.nodes[node].node_config.voters,
+                    )
                 };
                 let is_ok = u64::from(result.is_ok());
                 let epoch = u64::from(election.epoch.0.unsigned_abs());
@@ -378,7 +403,7 @@ impl World {
         })
     }
 
-    /// After a truncation the new segment holds nothing that was there before.
+    /// Checks that the new segment after a truncation contains no stale data.
     fn check_cut(&self, node: usize, before: &Path) -> Result<(), Violation> {
         let disk = &self.nodes[node].disk;
         let Some((base, path)) = newest_segment(disk) else {
@@ -401,12 +426,13 @@ impl World {
         Err(Violation::NotZeroed { node, end })
     }
 
-    /// A disk operation failed: the machine is gone, or the node is told.
+    /// Handles a failed disk operation: crashes the node after a power failure, and otherwise
+    /// delivers the error to it.
     fn on_disk_error(&mut self, node: usize, input: Input) {
         if self.nodes[node].disk.is_crashed() {
             self.crash_of_disk(node);
         } else {
-            self.give(node, input);
+            self.deliver(node, input);
         }
     }
 }
@@ -417,7 +443,7 @@ fn write(io: &GroupIo<SimDisk>, is_mark: bool) -> io::Result<()> {
     } else {
         (&io.data, io.data_position)
     };
-    // A short write of the simulated disk would be written again by the ring's driver.
+    // The real ring driver would retry a short write.
     match io.file.write_at(buf, position)? {
         written if written == buf.len() => Ok(()),
         _ => Err(io::Error::from(io::ErrorKind::WriteZero)),

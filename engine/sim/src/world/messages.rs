@@ -1,10 +1,10 @@
-//! Messages on their way from node to node: what a node says is checked against its disk before it
-//! leaves, and arrives late, never, or at a node that is down.
+//! Carries Raft messages between nodes. Votes and acknowledgements are checked against the sender's
+//! disk before they leave. A message may then be delayed, duplicated, lost or refused.
 
 use crate::checkers::Violation;
 use crate::faults::addresses::Reach;
 use crate::mutant::Mutant;
-use crate::world::network::{Crossing, Exchange, ExchangeId};
+use crate::world::network::{Delivery, Exchange, ExchangeId};
 use crate::world::node::Input;
 use crate::world::setup::{id_of, log_end_on};
 use crate::world::{Event, World};
@@ -12,11 +12,12 @@ use bytes::Bytes;
 use quorate_raft::{Epoch, Offset, Peer, Request, RequestFailure, RequestId, Response, Stamp};
 use std::sync::Arc;
 
-/// Offsets from which on fewer images are opened.
+/// The log length beyond which crash images are checked proportionally less often.
 const LONG_LOG: u64 = 2_000;
-/// Nobody remembers it.
+/// The base for the connection ids of duplicated requests, which match no real connection.
 const NO_CONNECTION: u64 = u64::MAX;
-/// Of 1000 Fetches, those for which the durable image of the disk is opened.
+/// The probability, per mille, that a Fetch is verified by recovering a crash image of the sender's
+/// disk.
 const IMAGES_PER_MILLE: u64 = 1;
 
 impl World {
@@ -31,11 +32,11 @@ impl World {
         if !self.is_stray(node) {
             self.check_sent(node, &request)?;
         }
-        let target = self.place_of(&to.endpoint);
+        let target = self.index_of_endpoint(&to.endpoint);
         let continues_session = request.continues_session();
         if !continues_session {
             for (token, exchange) in self.network.drop_obsolete(node, target, to.id) {
-                self.forget_at(exchange.to, exchange.to_life, token);
+                self.forget_at(exchange.to, exchange.to_incarnation, token);
             }
         }
         let connection = self.network.connection(node, target, to.id);
@@ -53,9 +54,9 @@ impl World {
             .note(self.now, node, name_of(&request), target as u64 + 1, id.0);
         let exchange = Exchange {
             from: node,
-            from_life: self.nodes[node].life,
+            from_incarnation: self.nodes[node].incarnation,
             to: target,
-            to_life: None,
+            to_incarnation: None,
             addressed: to.id,
             id,
             sender: Some(Arc::clone(&self.nodes[node].process)),
@@ -68,24 +69,24 @@ impl World {
             vote,
             connection,
         };
-        let mut crossing = self.network.cross(self.now, node, target);
+        let mut delivery = self.network.transmit(self.now, node, target);
         let reach = self.reach(target, &to.endpoint);
         if reach != Reach::Node {
             let token = self.network.open(exchange);
-            if let (Reach::Refused, Crossing::Arrives(at)) = (reach, crossing) {
+            if let (Reach::Refused, Delivery::Arrives(at)) = (reach, delivery) {
                 let event = Event::Broken(token, RequestFailure::Refused);
                 self.queue.push(at, event);
             }
             return Ok(());
         }
-        if let Crossing::Arrives(at) = &mut crossing
+        if let Delivery::Arrives(at) = &mut delivery
             && continues_session
         {
             *at = self.network.in_order(node, target, *at);
         }
-        let again = match crossing {
-            Crossing::Arrives(at) if continues_session => self.network.copy_of_session(at),
-            Crossing::Arrives(at) => self.network.copy(at),
+        let again = match delivery {
+            Delivery::Arrives(at) if continues_session => self.network.copy_of_session(at),
+            Delivery::Arrives(at) => self.network.copy(at),
             _ => None,
         };
         if let Some(again) = again {
@@ -94,7 +95,8 @@ impl World {
                 ..exchange.clone()
             };
             if let Some(Request::Fetch(fetch)) = &mut copy.request {
-                // Two copies on one connection would claim that a response had arrived.
+                // A second Fetch on the same connection would imply that the first response had
+                // arrived.
                 fetch.connection = NO_CONNECTION - self.stats.copies;
             }
             let copy = self.network.open(copy);
@@ -102,18 +104,19 @@ impl World {
             self.queue.push(again, Event::Request(copy));
         }
         let token = self.network.open(exchange);
-        match crossing {
-            Crossing::Arrives(at) => self.queue.push(at, Event::Request(token)),
-            Crossing::Breaks(at) => {
+        match delivery {
+            Delivery::Arrives(at) => self.queue.push(at, Event::Request(token)),
+            Delivery::Breaks(at) => {
                 self.queue
                     .push(at, Event::Broken(token, RequestFailure::Disconnected));
             }
-            Crossing::Vanishes => {}
+            Delivery::Vanishes => {}
         }
         Ok(())
     }
 
-    /// What a node says of itself must be on its disk.
+    /// Checks that the vote or the fetch offset in an outgoing request is durable on the sender's
+    /// disk.
     fn check_sent(&mut self, node: usize, request: &Request) -> Result<(), Violation> {
         match request {
             Request::Vote(vote) if !vote.pre_vote => {
@@ -124,7 +127,7 @@ impl World {
             Request::Fetch(fetch) => {
                 let (end, epoch) = (fetch.fetch_offset, fetch.last_fetched_epoch);
                 self.checkers.logs[node].on_acknowledge(end, epoch)?;
-                // It takes as long as the log is.
+                // The cost of the check is proportional to the length of the log.
                 let long = end.0.unsigned_abs().max(LONG_LOG);
                 if self.rng.chance(IMAGES_PER_MILLE) && self.rng.below(long) < LONG_LOG {
                     self.check_image(node, end, epoch)?;
@@ -135,7 +138,8 @@ impl World {
         }
     }
 
-    /// Opens what the disk would hold if power failed now and nothing unflushed survived.
+    /// Recovers a copy of the disk without its unflushed data, and checks that the log reaches
+    /// `acknowledged`.
     fn check_image(
         &mut self,
         node: usize,
@@ -147,7 +151,7 @@ impl World {
         if let Some(flipped) = &self.nodes[node].flipped {
             flipped.undo_on(&image);
         }
-        // What is asked is what is on it, not whether it has room.
+        // Only the contents matter here, so a full disk must not fail the recovery.
         image.limit_room(None);
         match log_end_on(image, &self.scenario) {
             Ok(durable) if durable >= acknowledged => Ok(()),
@@ -181,13 +185,16 @@ impl World {
         {
             diverging.epoch = answer.leader.epoch;
         }
-        let life = self.nodes[node].life;
+        let incarnation = self.nodes[node].incarnation;
         let is_stray = self.is_stray(node);
         let process = Arc::clone(&self.nodes[node].process);
         let Some(exchange) = self.network.get_mut(token) else {
             return Ok(());
         };
-        if exchange.to != node || exchange.to_life != Some(life) || exchange.answer.is_some() {
+        if exchange.to != node
+            || exchange.to_incarnation != Some(incarnation)
+            || exchange.answer.is_some()
+        {
             return Ok(());
         }
         if let Response::Vote(answer) = &response
@@ -209,12 +216,12 @@ impl World {
         exchange.answering = Some(process);
         exchange.stamp = stamp;
         let bytes = records.len() as u64;
-        let is_thin = self.network.rate(self.now, node, from).is_some();
-        let is_slow = is_thin && bytes > 0 && !continues_session;
+        let is_throttled = self.network.rate(self.now, node, from).is_some();
+        let is_slow = is_throttled && bytes > 0 && !continues_session;
         let exchange = self.network.get_mut(token).expect("it is there");
         exchange.answer = Some((response, records));
-        match self.network.cross_back(self.now, node, from) {
-            Crossing::Arrives(at) => {
+        match self.network.transmit_back(self.now, node, from) {
+            Delivery::Arrives(at) => {
                 let at = if continues_session {
                     self.network.in_order_back(node, from, at)
                 } else {
@@ -228,11 +235,11 @@ impl World {
                     },
                 );
             }
-            Crossing::Breaks(at) => {
+            Delivery::Breaks(at) => {
                 self.queue
                     .push(at, Event::Broken(token, RequestFailure::Disconnected));
             }
-            Crossing::Vanishes => {}
+            Delivery::Vanishes => {}
         }
         Ok(())
     }
@@ -252,7 +259,7 @@ impl World {
         } else if is_pre_vote && self.scenario.without_pre_vote == Some(to) {
             RequestFailure::UnsupportedVersion
         } else {
-            exchange.to_life = Some(self.nodes[to].life);
+            exchange.to_incarnation = Some(self.nodes[to].incarnation);
             let sender = exchange.sender.clone();
             let input = Input::Request {
                 token,
@@ -260,11 +267,11 @@ impl World {
                 stamp: exchange.stamp,
                 request,
             };
-            self.give(to, input);
+            self.deliver(to, input);
             return;
         };
-        if let Crossing::Arrives(at) | Crossing::Breaks(at) =
-            self.network.cross_back(self.now, to, from)
+        if let Delivery::Arrives(at) | Delivery::Breaks(at) =
+            self.network.transmit_back(self.now, to, from)
         {
             self.queue.push(at, Event::Broken(token, failure));
         }
@@ -275,14 +282,21 @@ impl World {
             return;
         };
         let node = exchange.from;
-        if exchange.answer.is_some() && exchange.from_life == self.nodes[node].life {
+        if exchange.answer.is_some() && exchange.from_incarnation == self.nodes[node].incarnation {
             if let Some(at) = self.network.copy(self.now) {
                 self.stats.copies += 1;
-                let life = Some(exchange.from_life);
+                let incarnation = Some(exchange.from_incarnation);
                 let input = Input::Answer(exchange.clone());
-                self.queue.push(at, Event::Arrives { node, life, input });
+                self.queue.push(
+                    at,
+                    Event::Arrives {
+                        node,
+                        incarnation,
+                        input,
+                    },
+                );
             }
-            self.give(node, Input::Answer(exchange));
+            self.deliver(node, Input::Answer(exchange));
         }
     }
 
@@ -291,24 +305,31 @@ impl World {
             return;
         };
         self.network.renew(exchange.from, exchange.to);
-        self.forget_at(exchange.to, exchange.to_life, token);
-        if exchange.from_life == self.nodes[exchange.from].life {
+        self.forget_at(exchange.to, exchange.to_incarnation, token);
+        if exchange.from_incarnation == self.nodes[exchange.from].incarnation {
             let (from, id) = (exchange.addressed, exchange.id);
-            self.give(exchange.from, Input::Failed { from, id, failure });
+            self.deliver(exchange.from, Input::Failed { from, id, failure });
         }
     }
 
-    /// The node that took a request learns that nobody waits for its response.
-    pub(crate) fn forget_at(&mut self, node: usize, life: Option<u64>, token: ExchangeId) {
-        if life.is_some() {
+    /// Notifies the receiver of a request that the sender has abandoned it.
+    pub(crate) fn forget_at(&mut self, node: usize, incarnation: Option<u64>, token: ExchangeId) {
+        if incarnation.is_some() {
             let at = self.now + self.network.delay();
             let input = Input::Forget { token };
-            self.queue.push(at, Event::Arrives { node, life, input });
+            self.queue.push(
+                at,
+                Event::Arrives {
+                    node,
+                    incarnation,
+                    input,
+                },
+            );
         }
     }
 }
 
-/// With the receiver for `{a}`.
+/// Returns the trace message for a request, with `{a}` as the placeholder for the receiver.
 fn name_of(request: &Request) -> &'static str {
     match request {
         Request::Vote(vote) if vote.pre_vote => "asks node {a} for its pre-vote",

@@ -1,9 +1,11 @@
-//! Connections between nodes: requests that arrive late, twice, never, or at a node that is down;
-//! answers that come after the requester has asked something else; links that are cut or slow in
-//! one direction or both; connections that are gone without either end knowing.
+//! The model of the network between nodes.
 //!
-//! A request and its response keep their order on a connection, and so do the Fetches of a session;
-//! everything else overtakes.
+//! Each request and its response form an [`Exchange`]. Messages can be delayed, duplicated or lost,
+//! and a response can arrive after the requester has moved on. Each direction of a link can be cut,
+//! slowed or throttled, and connections can be half-open.
+//!
+//! The messages of a pipelined Fetch session stay in order. All others can overtake each other.
+//! This module only decides whether and when a message arrives; `messages.rs` delivers it.
 
 use crate::mutant::Mutant;
 use crate::rng::Rng;
@@ -14,79 +16,80 @@ use quorate_raft::{Epoch, Introduction, NodeId, Request, RequestId, Response, St
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Names an exchange; also the token under which its receiver answers.
+/// The id of a request/response exchange. The receiver uses it as the request token.
 pub(crate) type ExchangeId = u64;
 
-/// Names none: a response to it is heard by nobody.
+/// An id that matches no exchange, so a response to it is discarded.
 pub(crate) const NOBODY: ExchangeId = 0;
 
 /// One request and its response, on one connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Exchange {
-    /// Index of the node that asks, and which of its lives it is in.
+    /// The index of the requesting node.
     pub(crate) from: usize,
-    pub(crate) from_life: u64,
-    /// Index of the node that is asked.
+    pub(crate) from_incarnation: u64,
+    /// The index of the receiving node.
     pub(crate) to: usize,
-    /// The life in which it took the request.
-    pub(crate) to_life: Option<u64>,
-    /// The id it was addressed by; negative for a bootstrap server.
+    /// The receiver's incarnation number, once the request has been delivered.
+    pub(crate) to_incarnation: Option<u64>,
+    /// The node id that the request was addressed to. Negative for a bootstrap server.
     pub(crate) addressed: NodeId,
     pub(crate) id: RequestId,
-    /// The process that asks.
+    /// The identity of the requesting process.
     pub(crate) sender: Option<Arc<Introduction>>,
-    /// The process that responds.
+    /// The identity of the responding process.
     pub(crate) answering: Option<Arc<Introduction>>,
-    /// The stamp of the request, and then that of the response.
+    /// The stamp attached to the request, later replaced by the response's stamp.
     pub(crate) stamp: Option<Stamp>,
-    /// Until it arrives.
+    /// The request, while it is in flight.
     pub(crate) request: Option<Request>,
-    /// Until it arrives.
+    /// The response and its records, once the receiver has sent them.
     pub(crate) answer: Option<(Response, Bytes)>,
-    /// The request comes a second time, from a connection that nobody remembers.
+    /// Whether the request is a duplicate, as if from an abandoned connection.
     pub(crate) is_copy: bool,
-    /// It goes on with a session, on the connection of those before it.
+    /// Whether the request continues a pipelined Fetch session on the same connection.
     pub(crate) continues_session: bool,
-    /// If it asks for a vote (not a pre-vote): the epoch and who asks.
+    /// The epoch and the candidate of a vote request. `None` for pre-votes and other requests.
     pub(crate) vote: Option<(Epoch, NodeId)>,
-    /// The connection, as the node that is asked knows it.
+    /// The connection id that the receiver sees.
     pub(crate) connection: u64,
 }
 
-/// One direction between two nodes.
+/// The fault state of one direction between two nodes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
-    /// Nothing gets through until then.
+    /// The time until which all messages are dropped.
     cut_until: Nanos,
-    /// Everything takes [`SLOW_FACTOR`] times as long until then.
+    /// The time until which latency is multiplied by [`SLOW_FACTOR`].
     slow_until: Nanos,
-    /// So many bytes get through in a second until then.
-    thin: (Nanos, u64),
+    /// The end time of a bandwidth limit, and the limit in bytes per second.
+    throttled: (Nanos, u64),
 }
 
-/// How much longer a slow link takes.
+/// The latency multiplier of a slow link.
 const SLOW_FACTOR: u64 = 100;
 
-/// The latest that a message of a session comes a second time.
+/// The maximum extra delay of a duplicated session message.
 const VERY_LATE: Nanos = 5 * S;
 
-/// The links and what travels on them.
+/// The links between nodes and the requests in flight on them.
 #[derive(Debug)]
 pub(crate) struct Network {
     rng: Rng,
     delays: Delays,
     breaks_per_mille: u64,
     copies_per_mille: u64,
-    /// No message is late, lost or copied.
+    /// Whether random latency spikes, connection breaks and duplicates are disabled.
     is_calm: bool,
-    /// By sender and receiver.
+    /// The state of each link, indexed by sender and then receiver.
     links: Vec<Vec<Link>>,
-    /// By who made the connection and to whom: what is sent on it vanishes, either way, until it is
-    /// made anew.
+    /// Whether each connection silently drops messages in both directions until it is
+    /// re-established. Indexed by requester and then receiver.
     is_half_open: Vec<Vec<bool>>,
-    /// The same: how often it was made.
+    /// How often each connection has been re-established, indexed by requester and then receiver.
     made: Vec<Vec<u64>>,
-    /// The same: when the last message of a session on it arrives, there and back.
+    /// The arrival times of the latest session request and response on each connection, indexed by
+    /// requester and then receiver.
     last_in_order: Vec<Vec<[Nanos; 2]>>,
     exchanges: BTreeMap<ExchangeId, Box<Exchange>>,
     next: ExchangeId,
@@ -97,27 +100,28 @@ fn behind(last: &mut Nanos, at: Nanos) -> Nanos {
     *last
 }
 
-/// What becomes of one crossing of a link.
+/// The outcome of sending a message over a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Crossing {
-    /// It arrives at this time.
+pub(crate) enum Delivery {
+    /// The message arrives at this time.
     Arrives(Nanos),
     /// The connection breaks; both ends notice at this time.
     Breaks(Nanos),
-    /// It vanishes, and nobody is told.
+    /// The message is silently dropped.
     Vanishes,
 }
 
 impl Network {
     pub(crate) fn new(rng: Rng, scenario: &Scenario) -> Self {
-        // One more: a stray.
+        // The extra slot is for a stray process.
         let nodes = scenario.nodes() + 1;
         Self {
             rng,
             delays: scenario.network,
             breaks_per_mille: scenario.breaks_per_mille,
             copies_per_mille: match scenario.mutant {
-                // It shows only in what comes late and finds a new disk.
+                // This mutant is detectable only if a late duplicate arrives after a disk
+                // replacement.
                 Some(Mutant::EndedSessionCounts) => 200,
                 _ => scenario.copies_per_mille,
             },
@@ -131,7 +135,7 @@ impl Network {
         }
     }
 
-    /// How long something takes on a link.
+    /// Samples a one-way network latency.
     pub(crate) fn delay(&mut self) -> Nanos {
         match self.is_calm {
             true => self.delays.healthy().next(&mut self.rng),
@@ -139,47 +143,50 @@ impl Network {
         }
     }
 
-    /// Sends a request from `requester` to `asked`.
-    pub(crate) fn cross(&mut self, now: Nanos, requester: usize, asked: usize) -> Crossing {
-        self.cross_on(now, self.is_half_open[requester][asked], requester, asked)
+    /// Decides whether and when a request from `requester` reaches `asked`.
+    pub(crate) fn transmit(&mut self, now: Nanos, requester: usize, asked: usize) -> Delivery {
+        self.transmit_on(now, self.is_half_open[requester][asked], requester, asked)
     }
 
-    /// Sends a response back, or the news that there is none.
-    pub(crate) fn cross_back(&mut self, now: Nanos, asked: usize, requester: usize) -> Crossing {
-        self.cross_on(now, self.is_half_open[requester][asked], asked, requester)
+    /// Decides whether and when a response or a connection error reaches `requester`.
+    pub(crate) fn transmit_back(&mut self, now: Nanos, asked: usize, requester: usize) -> Delivery {
+        self.transmit_on(now, self.is_half_open[requester][asked], asked, requester)
     }
 
-    fn cross_on(&mut self, now: Nanos, is_half_open: bool, from: usize, to: usize) -> Crossing {
+    fn transmit_on(&mut self, now: Nanos, is_half_open: bool, from: usize, to: usize) -> Delivery {
         let link = self.links[from][to];
         if link.cut_until > now || is_half_open {
-            return Crossing::Vanishes;
+            return Delivery::Vanishes;
         }
         let is_slow = link.slow_until > now;
         let at = now + self.delay() * if is_slow { SLOW_FACTOR } else { 1 };
         if !self.is_calm && self.rng.chance(self.breaks_per_mille) {
-            return Crossing::Breaks(at);
+            return Delivery::Breaks(at);
         }
-        Crossing::Arrives(at)
+        Delivery::Arrives(at)
     }
 
-    /// When a request of a session arrives that by itself would do so `at`: behind those before it.
+    /// Returns the arrival time of a session request: `at`, or later if it would overtake an
+    /// earlier request.
     pub(crate) fn in_order(&mut self, requester: usize, asked: usize, at: Nanos) -> Nanos {
         behind(&mut self.last_in_order[requester][asked][0], at)
     }
 
-    /// The same for a response.
+    /// Returns the arrival time of a session response: `at`, or later if it would overtake an
+    /// earlier response.
     pub(crate) fn in_order_back(&mut self, asked: usize, requester: usize, at: Nanos) -> Nanos {
         behind(&mut self.last_in_order[requester][asked][1], at)
     }
 
-    /// Whether what arrives comes a second time, and when.
+    /// Randomly decides to duplicate a message that arrives at `at`, and returns the duplicate's
+    /// arrival time.
     pub(crate) fn copy(&mut self, at: Nanos) -> Option<Nanos> {
         let is_copied = !self.is_calm && self.rng.chance(self.copies_per_mille);
         is_copied.then(|| at + self.delay() * self.rng.below(SLOW_FACTOR))
     }
 
-    /// The same for what goes on with a session. It may come when the replica has lost its disk and
-    /// has a new one: by then its session is over, and it must say nothing.
+    /// Like [`Self::copy`], but the duplicate may be seconds late. By then the sender may have a
+    /// new disk, and the message from its ended session must have no effect.
     pub(crate) fn copy_of_session(&mut self, at: Nanos) -> Option<Nanos> {
         let again = self.copy(at)?;
         let is_very_late = self.rng.chance(500);
@@ -205,23 +212,23 @@ impl Network {
         link.slow_until = link.slow_until.max(until);
     }
 
-    /// Lets only so many bytes a second through one direction of a link.
-    pub(crate) fn thin_out(&mut self, from: usize, to: usize, until: Nanos, bytes_per_s: u64) {
-        self.links[from][to].thin = (until, bytes_per_s);
+    /// Limits the bandwidth of one direction of a link.
+    pub(crate) fn throttle(&mut self, from: usize, to: usize, until: Nanos, bytes_per_s: u64) {
+        self.links[from][to].throttled = (until, bytes_per_s);
     }
 
-    /// How many bytes get through in a second, if that is few.
+    /// Returns the bandwidth of a link in bytes per second, if it is throttled.
     pub(crate) fn rate(&self, now: Nanos, from: usize, to: usize) -> Option<u64> {
-        let (until, bytes_per_s) = self.links[from][to].thin;
+        let (until, bytes_per_s) = self.links[from][to].throttled;
         (until > now).then_some(bytes_per_s)
     }
 
-    /// The connections of a node are gone, whoever made them, and nobody is told.
+    /// Makes all incoming and outgoing connections of a node half-open.
     pub(crate) fn half_open(&mut self, node: usize) {
         self.set_half_open(node, true);
     }
 
-    /// The process of a node is gone: the next one makes its connections anew.
+    /// Clears the half-open connections of a stopped node, because its next process reconnects.
     pub(crate) fn forget_connections(&mut self, node: usize) {
         self.set_half_open(node, false);
     }
@@ -233,7 +240,8 @@ impl Network {
         }
     }
 
-    /// Ends everything that goes wrong here. Connections are made anew when they are found out.
+    /// Ends all link faults and random faults. Half-open connections remain until the nodes replace
+    /// them.
     pub(crate) fn heal(&mut self) {
         for links in &mut self.links {
             links.fill(Link::default());
@@ -241,23 +249,23 @@ impl Network {
         self.is_calm = true;
     }
 
-    /// Messages are late, lost and copied again.
+    /// Re-enables random latency spikes, connection breaks and duplicates.
     pub(crate) fn disturb(&mut self) {
         self.is_calm = false;
     }
 
-    /// Names the connection on which `requester` asks now. It has the responses to all that it
-    /// asked on it before.
+    /// Returns the id of the current connection from `requester` to `asked`. The id changes
+    /// whenever a request fails or is abandoned.
     pub(crate) fn connection(&self, requester: usize, asked: usize, addressed: NodeId) -> u64 {
         self.made[requester][asked] * 2 + u64::from(addressed < 0)
     }
 
-    /// The next request goes on a new connection.
+    /// Makes the next request from `requester` to `asked` use a new connection.
     pub(crate) fn renew(&mut self, requester: usize, asked: usize) {
         self.made[requester][asked] += 1;
     }
 
-    /// Begins an exchange.
+    /// Registers an in-flight exchange and returns its id.
     pub(crate) fn open(&mut self, exchange: Exchange) -> ExchangeId {
         let id = self.next;
         self.next += 1;
@@ -273,9 +281,9 @@ impl Network {
         self.exchanges.remove(&id)
     }
 
-    /// `requester` asks `asked` something new: what it has asked it before is obsolete, and so is
-    /// the connection. Some of that is dropped at once; the rest may still get a response, for
-    /// nobody.
+    /// Abandons the pending requests from `requester` to a peer, and their connection, because a
+    /// new request supersedes them. Removes and returns a random half of them. The rest may still
+    /// get a late response.
     pub(crate) fn drop_obsolete(
         &mut self,
         requester: usize,
@@ -296,21 +304,22 @@ impl Network {
         self.take(dropped)
     }
 
-    /// The exchanges that `node` asked.
+    /// Removes and returns the pending requests that `node` has sent, and renews its outgoing
+    /// connections.
     pub(crate) fn take_asked_by(&mut self, node: usize) -> Vec<(ExchangeId, Box<Exchange>)> {
         self.made[node].iter_mut().for_each(|made| *made += 1);
         let ids = self.ids_where(|exchange| exchange.from == node && !exchange.is_copy);
         self.take(ids)
     }
 
-    /// The exchanges that `node` took and has not responded.
+    /// Returns the requests that `node` has received but not yet answered.
     pub(crate) fn taken_by(&self, node: usize) -> Vec<ExchangeId> {
-        self.ids_where(|e| e.to == node && e.to_life.is_some() && e.answer.is_none())
+        self.ids_where(|e| e.to == node && e.to_incarnation.is_some() && e.answer.is_none())
     }
 
-    /// Whether `to` has taken a request of `from`, and that exchange is open.
+    /// Returns whether `to` has received a request from `from` that is still pending.
     pub(crate) fn is_taken(&self, from: usize, to: usize) -> bool {
-        let is_it = |e: &Exchange| (e.from, e.to) == (from, to) && e.to_life.is_some();
+        let is_it = |e: &Exchange| (e.from, e.to) == (from, to) && e.to_incarnation.is_some();
         !self.ids_where(is_it).is_empty()
     }
 
@@ -351,9 +360,9 @@ mod tests {
     fn ask(network: &mut Network, requester: usize, asked: usize) {
         network.open(Exchange {
             from: requester,
-            from_life: 0,
+            from_incarnation: 0,
             to: asked,
-            to_life: None,
+            to_incarnation: None,
             addressed: 2,
             id: RequestId(1),
             sender: None,
@@ -372,20 +381,20 @@ mod tests {
     fn cut_link_takes_one_direction_and_heals() {
         let mut network = network();
         network.cut(0, 1, 100);
-        assert_eq!(network.cross(99, 0, 1), Crossing::Vanishes);
-        assert!(matches!(network.cross(99, 1, 0), Crossing::Arrives(_)));
-        assert!(matches!(network.cross(100, 0, 1), Crossing::Arrives(at) if at > 100));
+        assert_eq!(network.transmit(99, 0, 1), Delivery::Vanishes);
+        assert!(matches!(network.transmit(99, 1, 0), Delivery::Arrives(_)));
+        assert!(matches!(network.transmit(100, 0, 1), Delivery::Arrives(at) if at > 100));
         network.cut(0, 1, 1000);
         network.heal();
-        assert!(matches!(network.cross(200, 0, 1), Crossing::Arrives(_)));
+        assert!(matches!(network.transmit(200, 0, 1), Delivery::Arrives(_)));
     }
 
     #[test]
     fn slow_link_takes_one_direction() {
         let mut network = network();
         network.slow_down(0, 1, 100);
-        assert!(matches!(network.cross(0, 0, 1), Crossing::Arrives(at) if at >= 500));
-        assert!(matches!(network.cross(0, 1, 0), Crossing::Arrives(at) if at <= 50));
+        assert!(matches!(network.transmit(0, 0, 1), Delivery::Arrives(at) if at >= 500));
+        assert!(matches!(network.transmit(0, 1, 0), Delivery::Arrives(at) if at <= 50));
     }
 
     #[test]
@@ -396,12 +405,15 @@ mod tests {
             network.drop_obsolete(0, 1, 2).is_empty(),
             "nothing was asked"
         );
-        assert_eq!(network.cross(0, 0, 1), Crossing::Vanishes);
-        assert_eq!(network.cross_back(0, 1, 0), Crossing::Vanishes);
+        assert_eq!(network.transmit(0, 0, 1), Delivery::Vanishes);
+        assert_eq!(network.transmit_back(0, 1, 0), Delivery::Vanishes);
         ask(&mut network, 0, 1);
         network.drop_obsolete(0, 1, 2);
-        assert!(matches!(network.cross(0, 0, 1), Crossing::Arrives(_)));
-        assert!(matches!(network.cross_back(0, 1, 0), Crossing::Arrives(_)));
+        assert!(matches!(network.transmit(0, 0, 1), Delivery::Arrives(_)));
+        assert!(matches!(
+            network.transmit_back(0, 1, 0),
+            Delivery::Arrives(_)
+        ));
     }
 
     #[test]

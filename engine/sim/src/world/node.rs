@@ -1,11 +1,11 @@
-//! One simulated node: its disk, which outlives it, and while it runs the replica and the log
-//! writer that a real node runs, with an inbox in front of them.
+//! A simulated node: a disk that survives restarts and, while the node runs, the real replica and
+//! log writer with an inbox in front of them.
 //!
-//! Starting one does what the server does at its start; what a running one does is `turn.rs`.
+//! Starting a node mirrors the server's startup and recovery. The event loop is in `iteration.rs`.
 
 use crate::checkers::{LogCopy, OpId, Violation, entries_in_checked};
+use crate::clients::access_control::AccessControl;
 use crate::clients::change::Change;
-use crate::clients::door::Door;
 use crate::clients::program::{AgentInput, Embedded};
 use crate::clients::workload::Produced;
 use crate::mutant::Mutant;
@@ -13,7 +13,7 @@ use crate::scenario::Scenario;
 use crate::world::clocks::Clocks;
 use crate::world::network::{Exchange, ExchangeId};
 use crate::world::queue::Nanos;
-use crate::world::setup::{Claim, LISTENER, client_service, log_config, log_dir, raft_config};
+use crate::world::setup::{LISTENER, NodeConfig, client_service, log_config, log_dir, raft_config};
 use bytes::Bytes;
 use quorate_raft::{
     DirectoryId, ElectionSeq, ElectionState, Endpoint, HistoryWrite, Holder, Instant, Introduction,
@@ -39,10 +39,10 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What is next for a group.
+/// The next I/O step of a write group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupStep {
-    /// All of the following at one moment.
+    /// Both writes, the flush and the completion as one atomic step.
     All,
     FirstWrite,
     SecondWrite,
@@ -50,116 +50,117 @@ pub(crate) enum GroupStep {
     Report,
 }
 
-/// A batch that a node was asked to append and has said nothing of yet.
+/// A Produce request that a node has not yet answered.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct PendingProduce {
     pub(crate) client: usize,
     pub(crate) content: u64,
     pub(crate) records: u32,
-    /// It did so, as the leader.
+    /// Whether the node has appended the batch since receiving the request.
     pub(crate) is_appended: bool,
 }
 
-/// A consumer's question.
+/// A consumer's pending Fetch request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct PendingFetch {
     pub(crate) reader: usize,
     pub(crate) from: Offset,
-    /// What clients knew to be committed when it asked (exclusive end).
+    /// The end offset that clients had seen committed when the request arrived.
     pub(crate) known: Offset,
 }
 
-/// A node, running or not.
+/// A simulated node, which may be running or stopped.
 pub(crate) struct Node {
     pub(crate) id: NodeId,
-    /// Who it says it is.
-    pub(crate) claim: Claim,
-    /// What its process says of itself.
+    /// The node's configured identity, voters and addresses.
+    pub(crate) node_config: NodeConfig,
+    /// The identity that the node's process presents to its peers.
     pub(crate) process: Arc<Introduction>,
     pub(crate) disk: SimDisk,
-    /// Counts its starts: what was under way for an earlier life is nobody's.
-    pub(crate) life: u64,
+    /// The incarnation number, incremented at each start. Events for earlier incarnations are
+    /// dropped.
+    pub(crate) incarnation: u64,
     pub(crate) running: Option<Box<Running>>,
-    /// A restart is on its way.
+    /// Whether a restart is already scheduled.
     pub(crate) is_starting: bool,
-    /// What became of its disk.
+    /// The node's progress in recovering from a disk loss.
     pub(crate) loss: Loss,
-    /// The directory on the disk before.
+    /// The directory id of the node's previous disk.
     pub(crate) lost_directory: DirectoryId,
-    /// Disks that it got after its first one.
+    /// The number of replacement disks with a new directory id that the node has received.
     pub(crate) disks: u8,
-    /// It runs an older release, which reads log versions up to this one.
+    /// The highest log version that the node can read, if it runs an older release.
     pub(crate) older_release: Option<u8>,
-    /// Where it listens.
+    /// The address that the node listens on.
     pub(crate) address: Endpoint,
-    /// Its configuration advertises an address that nobody reaches.
+    /// Whether the node is configured to advertise an unreachable address.
     pub(crate) advertises_wrongly: bool,
-    /// It takes no part until the next lull ends.
+    /// The hang or crash that disables the node until the next quiet period ends, if any.
     pub(crate) outage: Option<Outage>,
-    /// Its port refuses other nodes until then.
+    /// The time until which the node refuses connections from its peers.
     pub(crate) refuses_until: Nanos,
-    /// It does nothing until then, as if the process were stopped.
+    /// The time until which the node's process is suspended.
     pub(crate) paused_until: Nanos,
-    /// Its disk takes this many times as long until then.
+    /// The time until which the node's disk is slow.
     pub(crate) slow_until: Nanos,
-    /// What its disk began while it was slow is over then.
+    /// The time by which the I/O started during a disk slowdown completes.
     pub(crate) slow_ends: Nanos,
-    /// What is damaged on its disk.
+    /// The corruption injected into the node's disk, if any.
     pub(crate) flipped: Option<Flipped>,
     pub(crate) clocks: Clocks,
 }
 
-/// Why a node takes no part.
+/// A lasting failure of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outage {
-    /// Its process takes no turn. Its connections stay open.
+    /// The process makes no progress, but its connections stay open.
     Hung,
-    /// Its process is gone, and nobody starts it.
+    /// The process has crashed and is not restarted.
     Dead,
 }
 
-/// Whether a node has all that it ever wrote.
+/// A node's progress in recovering from a disk loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
     Nothing,
-    /// Its disk is gone. It does not start by itself: an operator has to format a new one, when
-    /// that is safe.
+    /// The disk is lost. The node stays down until the operator can safely format a new one.
     Disk,
-    /// It was formatted anew and has not caught up yet.
+    /// The node has a new disk and has not caught up yet.
     Refilling,
 }
 
-/// What lives only while a node runs.
+/// The in-memory state of a running node.
 pub(crate) struct Running {
     pub(crate) member: Member,
     pub(crate) embedded: Option<Embedded>,
-    pub(crate) door: Option<Door>,
+    pub(crate) access_control: Option<AccessControl>,
     pub(crate) writer: LogWriter<SimDisk>,
     pub(crate) inbox: VecDeque<Input>,
-    /// When something of it is due, whatever comes. `None`: at once, if at all.
+    /// The time of the node's next timer, if one is known.
     pub(crate) deadline: Option<Nanos>,
-    /// Is written.
+    /// The write group that is being written or is waiting for its flush.
     pub(crate) group: Option<Box<GroupInFlight>>,
-    /// The one before it, if it is still being flushed.
+    /// The write group that is being flushed.
     pub(crate) flushing: Option<Box<GroupInFlight>>,
     pub(crate) background: Background,
-    /// What producers wait to hear of.
-    pub(crate) asked: BTreeMap<OpId, Asked>,
-    /// What consumers do, by the number of the question.
-    pub(crate) reads: BTreeMap<u64, Reading>,
-    /// Requests for the latest offset, and how much of the log clients knew before each.
+    /// The unanswered Produce requests, by batch id.
+    pub(crate) asked: BTreeMap<OpId, PendingProduce>,
+    /// The unanswered consumer Fetches, by request number.
+    pub(crate) reads: BTreeMap<u64, PendingFetch>,
+    /// The unanswered ListOffsets requests, each with the end offset that clients had seen when it
+    /// was sent.
     pub(crate) latest: BTreeMap<u64, Offset>,
-    /// Requests of the operator without a response.
+    /// The unanswered operator requests, by request number.
     pub(crate) changes: BTreeMap<u64, Change>,
-    /// When to try again what found no room on the disk.
-    pub(crate) room_again_at: Option<Nanos>,
+    /// The time at which to retry I/O that failed because the disk was full.
+    pub(crate) full_disk_retry_at: Option<Nanos>,
 }
 
-/// A group on its way to the disk.
+/// A write group whose I/O is in progress.
 pub(crate) struct GroupInFlight {
     pub(crate) io: GroupIo<SimDisk>,
     pub(crate) mark_first: bool,
-    /// Both writes are complete.
+    /// Whether both the data and the mark have been written.
     pub(crate) is_written: bool,
 }
 
@@ -173,34 +174,36 @@ impl From<GroupIo<SimDisk>> for GroupInFlight {
     }
 }
 
-/// The job that gives a segment its name.
+/// The name of the storage job that gives a new segment its final file name.
 pub(crate) const ROLL: &str = "roll";
 
-/// The background thread: one task at a time, in order; preparing only when nothing else waits.
+/// A simulated background thread. It runs tasks one at a time in order, and preallocates segments
+/// only when no other task is queued.
 #[derive(Default)]
 pub(crate) struct Background {
     pub(crate) tasks: VecDeque<Task>,
     pub(crate) prepare: VecDeque<Job<SimDisk>>,
-    /// The task that is being done.
+    /// The task in progress.
     pub(crate) current: Option<Task>,
-    /// What came of it, until it is reported.
+    /// The result of the finished task, until it is delivered to the node.
     pub(crate) result: Option<Input>,
-    /// Flushed into a segment whose name is not durable yet: a crash takes it.
+    /// Data flushed to a segment whose file name is not yet durable, so that a crash can still lose
+    /// it.
     pub(crate) unnamed: Option<Vec<u8>>,
-    /// It will never be: the disk failed.
+    /// Whether a segment roll has failed, so that the new segment's name will never be durable.
     pub(crate) has_naming_failed: bool,
 }
 
 impl Background {
-    /// Whether the newest segment is still to get its name.
+    /// Returns whether the file name of the newest segment is not yet durable.
     pub(crate) fn is_naming(&self) -> bool {
         let mut tasks = self.current.iter().chain(&self.tasks);
         self.has_naming_failed
             || tasks.any(|task| matches!(task, Task::Storage(job) if job.name() == ROLL))
     }
 
-    /// A vote has a thread of its own, so it overtakes all but votes.
-    /// The newest replaces one that waits.
+    /// Queues a write of the election state ahead of all other tasks, because a real node uses a
+    /// dedicated thread for it. Replaces any election write that is still queued.
     pub(crate) fn persist_election(
         &mut self,
         seq: ElectionSeq,
@@ -226,7 +229,7 @@ pub(crate) enum Task {
     PersistElection {
         seq: ElectionSeq,
         election: ElectionState,
-        /// The log names the voters, so the file does not.
+        /// Whether the voter set is in the log, in which case the election file omits it.
         are_voters_logged: bool,
     },
     StoreHolders {
@@ -246,7 +249,7 @@ pub(crate) enum Task {
     Repair(SegmentRepair),
 }
 
-/// Something that a turn of the node handles. Moved about often, so what is large is boxed.
+/// An input to a node's event loop. Inputs are moved often, so large variants are boxed.
 pub(crate) enum Input {
     Request {
         token: ExchangeId,
@@ -254,18 +257,18 @@ pub(crate) enum Input {
         stamp: Option<Stamp>,
         request: Request,
     },
-    /// A process is gone, and its connections with it.
+    /// A peer process has exited, and its connections have closed.
     Left(Arc<Introduction>),
     Forget {
         token: ExchangeId,
     },
     Answer(Box<Exchange>),
-    /// A part of a response of `from` came.
+    /// Part of a throttled response from the peer `from` has arrived.
     Arriving {
         from: NodeId,
         bytes: usize,
     },
-    /// A part of a response to a node has reached it.
+    /// Part of this node's throttled response has reached the peer `to`.
     Leaving {
         to: usize,
         connection: u64,
@@ -286,8 +289,8 @@ pub(crate) enum Input {
         result: io::Result<()>,
     },
     HistoryWritten(io::Result<()>),
-    /// A step of the clients whose rights change.
-    Rights,
+    /// A trigger for the next request of the access-controlled clients.
+    AclStep,
     HoldersStored {
         version: u64,
         result: io::Result<()>,
@@ -300,15 +303,15 @@ pub(crate) enum Input {
     Repaired(Box<(SegmentRepair, Result<Repaired, StorageError>)>),
     Produce(Produced),
     Consume {
-        /// Who, and the number of the question.
+        /// The reader's index and the request number.
         reader: (usize, u64),
         from: Offset,
     },
-    /// The request for the latest offset with this number.
+    /// A ListOffsets request for the latest offset, identified by its request number.
     Latest(u64),
-    /// The operator's request with this number.
+    /// An operator request, identified by its request number.
     Change(u64),
-    /// A client waits no longer.
+    /// A client has abandoned its request and disconnected.
     HangUp {
         lane: Lane,
         number: u64,
@@ -319,9 +322,9 @@ pub(crate) enum Input {
 
 /// Why a node did not start.
 pub(crate) enum StartError {
-    /// Power failed while it recovered.
+    /// Power failed during recovery.
     Crashed,
-    /// Its disk failed an operation while it recovered.
+    /// A disk operation failed during recovery.
     DiskFailed(StorageError),
     Violation(Violation),
 }
@@ -333,7 +336,8 @@ impl From<Violation> for StartError {
 }
 
 impl StartError {
-    /// What it means where nothing goes wrong.
+    /// Converts the error into a violation, for a start that no injected fault should have
+    /// prevented.
     pub(crate) fn into_violation(self, node: NodeId) -> Violation {
         let reason = match self {
             Self::Violation(violation) => return violation,
@@ -344,26 +348,26 @@ impl StartError {
     }
 }
 
-/// What a started node found on its disk.
+/// The election state and log that a node recovered at startup.
 pub(crate) struct Found {
     pub(crate) election: ElectionState,
     pub(crate) log: LogCopy,
 }
 
 impl Node {
-    pub(crate) fn new(claim: Claim, disk: SimDisk, clocks: Clocks) -> Self {
+    pub(crate) fn new(node_config: NodeConfig, disk: SimDisk, clocks: Clocks) -> Self {
         Self {
-            id: claim.replica.id,
-            process: Arc::new(claim.introduction(0)),
-            address: claim.endpoint.clone(),
+            id: node_config.replica.id,
+            process: Arc::new(node_config.introduction(0)),
+            address: node_config.endpoint.clone(),
             advertises_wrongly: false,
             outage: None,
             older_release: None,
             refuses_until: 0,
             disks: 0,
-            claim,
+            node_config,
             disk,
-            life: 0,
+            incarnation: 0,
             running: None,
             is_starting: false,
             loss: Loss::Nothing,
@@ -376,26 +380,28 @@ impl Node {
         }
     }
 
-    /// Whether it runs and is not about to stop.
+    /// Returns whether the node is running and not shutting down.
     pub(crate) fn is_up(&self) -> bool {
         self.running
             .as_ref()
             .is_some_and(|running| running.member.stage() == Stage::Running)
     }
 
-    /// What its clocks say at `now`.
+    /// Returns the node's clock readings at simulated time `now`.
     pub(crate) fn clocks(&self, now: Nanos) -> Now {
         self.clocks.read(now)
     }
 
-    /// When its monotonic clock says `instant`.
+    /// Returns the simulated time at which the node's monotonic clock reaches `instant`.
     pub(crate) fn time_of(&self, instant: Instant) -> Nanos {
         self.clocks.time_of(instant)
     }
 
-    /// Starts the node from its disk. It is in its next life then, even if it failed. `known` is
-    /// the part of its log that need not be read again to see what is there.
-    /// `committed`: what a snapshot stands for.
+    /// Starts the node from its disk and returns what it recovered. The incarnation number
+    /// increases even on failure.
+    ///
+    /// `known` is a log prefix that need not be read again. `committed` supplies the batches that a
+    /// snapshot has replaced.
     pub(crate) fn start(
         &mut self,
         now: Nanos,
@@ -410,7 +416,7 @@ impl Node {
         Ok(Found { election, log })
     }
 
-    /// The same, but nobody looks at its log.
+    /// Starts the node from its disk without reading its log back for the checkers.
     pub(crate) fn start_unread(
         &mut self,
         now: Nanos,
@@ -450,7 +456,7 @@ impl Node {
             end_offset: log_end,
             epochs,
         };
-        let config = raft_config(scenario, &self.claim, seed);
+        let config = raft_config(scenario, &self.node_config, seed);
         let own = config.local;
         let mut outputs = Outputs::new();
         let is_mistaken = scenario.mutant == Some(Mutant::RestartedLeaderKeepsEpoch)
@@ -466,9 +472,9 @@ impl Node {
         };
         let record = |set| voters_record(LISTENER, set).expect("voters with addresses");
         let records: Vec<VotersRecord> = voters.iter().map(record).collect();
-        let mut claim = self.claim.clone();
+        let mut node_config = self.node_config.clone();
         if !records.is_empty() {
-            claim.voters.clear();
+            node_config.voters.clear();
         }
 
         let limits = log_config(scenario).producers;
@@ -493,7 +499,7 @@ impl Node {
             }
             Err(error) => return Err(self.refused(&error)),
         };
-        let mut process = claim.introduction(start_id(disk_id, seed));
+        let mut process = node_config.introduction(start_id(disk_id, seed));
         let mut state = StoredState {
             start_epoch: Some(start_epoch),
             voters: records,
@@ -504,19 +510,20 @@ impl Node {
             None => {
                 state.history = Some((history, log_version, seed));
                 state.founding = scenario.founding();
-                state.name = self.claim.name;
+                state.name = self.node_config.name;
                 state.notices_silence = scenario.notices_silence();
                 let first = quorate_storage::read_first_batch(&self.disk, &index);
                 state.first_batch = first.map(|first| (first.epoch, first.crc));
             }
             Some(version) => {
-                // One id in 65,536 names a disk by chance: docs/repair.md has that limit.
-                process = claim.introduction(seed | 1 << 63);
+                // One start id in 65,536 matches a disk id by chance, a limit that docs/repair.md
+                // describes.
+                process = node_config.introduction(seed | 1 << 63);
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }
         }
         self.process = Arc::new(process.clone());
-        state.process = (!scenario.has_nameless_processes()).then_some((process, holders));
+        state.process = (!scenario.ignores_process_ids()).then_some((process, holders));
         let store = |write: &_| write_history(&self.disk, &log_dir(), write).is_ok();
         let mut raft = Raft::open(config, state, store, now.instant, &mut outputs);
         if is_mistaken {
@@ -543,12 +550,14 @@ impl Node {
         if let Some(mutant) = scenario.mutant.and_then(Mutant::in_cleanup) {
             replica.make_cleanup_mistake(mutant);
         }
-        let door = scenario.has_rules().then(|| Door::new(self.id));
-        let guard = door.as_ref().map(|door| Arc::clone(&door.guard));
+        let access_control = scenario.has_rules().then(|| AccessControl::new(self.id));
+        let guard = access_control
+            .as_ref()
+            .map(|access_control| Arc::clone(&access_control.guard));
         let mut service = client_service(scenario, self.id, seed, guard);
         service.follow_access(now, &mut replica);
         let member = Member::new(replica, service);
-        self.running = Some(Box::new(Running::new(member, writer, door)));
+        self.running = Some(Box::new(Running::new(member, writer, access_control)));
         Ok(())
     }
 
@@ -557,9 +566,9 @@ impl Node {
         scenario: &Scenario,
     ) -> Result<(OpenedLog<SimDisk>, ElectionState), StartError> {
         assert!(self.running.is_none(), "node {} runs already", self.id);
-        self.life += 1;
+        self.incarnation += 1;
         let dir = log_dir();
-        let voters = &self.claim.voters;
+        let voters = &self.node_config.voters;
         let election = open_quorum_state(&self.disk, &dir, self.id, voters);
         let election = election.map_err(|error| match error {
             StateFileError::Storage(error) if !self.disk.is_crashed() => {
@@ -591,7 +600,8 @@ impl Node {
         })
     }
 
-    /// Reads the log from the end of what is known of it on, as a lagging replica would get it.
+    /// Extends the known prefix `log` with the rest of the recovered log, using the read path that
+    /// serves lagging replicas.
     fn read_log(
         &self,
         opened: &OpenedLog<SimDisk>,
@@ -629,11 +639,15 @@ impl Node {
 }
 
 impl Running {
-    fn new(member: Member, writer: LogWriter<SimDisk>, door: Option<Door>) -> Self {
+    fn new(
+        member: Member,
+        writer: LogWriter<SimDisk>,
+        access_control: Option<AccessControl>,
+    ) -> Self {
         Self {
             member,
             writer,
-            door,
+            access_control,
             embedded: None,
             inbox: VecDeque::new(),
             deadline: None,
@@ -644,21 +658,21 @@ impl Running {
             reads: BTreeMap::new(),
             latest: BTreeMap::new(),
             changes: BTreeMap::new(),
-            room_again_at: None,
+            full_disk_retry_at: None,
         }
     }
 
-    /// Whether the disk has not failed, and the node is not over.
+    /// Returns whether the node has neither failed nor finished shutting down.
     pub(crate) fn goes_on(&self) -> bool {
         !matches!(self.member.stage(), Stage::Failed | Stage::Done)
     }
 }
 
-/// A byte that is not what it was.
+/// A bit flip that was injected into a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Flipped {
     pub(crate) path: PathBuf,
     pub(crate) position: usize,
-    /// Of the whole file with the changed byte.
+    /// The checksum of the whole file after the flip.
     pub(crate) checksum: u32,
 }

@@ -1,5 +1,12 @@
-//! The course of a run: faults, healing, recovery, a calm time, and the end, when all nodes must
-//! have the same log. Says when the quorum takes too long in good conditions.
+//! Advances a run through its phases and enforces their liveness deadlines.
+//!
+//! ```text
+//! Faults <--> Quiet --> Recovering --> Healed --> Calm --> Settling --> Over
+//! ```
+//!
+//! After the last quiet period, all nodes must restart, a leader must commit and stay in office,
+//! and all nodes must converge on the same log. A missed deadline is a liveness violation. Finally
+//! every node is power-cycled, and its recovered log is compared with the committed log.
 
 use crate::checkers::{LogCopy, Violation};
 use crate::clients::workload::Idempotent;
@@ -14,30 +21,33 @@ use crate::world::{Event, World};
 use quorate_raft::{Epoch, Role};
 use quorate_storage::DerivedState;
 
-/// How often the quorum is looked at after the last fault.
+/// The interval between progress checks after the last fault.
 const WATCH_INTERVAL: Nanos = 20 * MS;
-/// A graceful shutdown takes at most so long, and the restart after it.
+/// The maximum duration of a graceful shutdown and the following restart.
 const RECOVERY_MAX: Nanos = 10 * S;
-/// Within so many election timeouts after the last fault a leader has to commit, and within so many
-/// again every node has to catch up.
-const PATIENCE_ELECTION_TIMEOUTS: u64 = 10;
-/// A leader holds a request of the operator at most so long.
+/// The number of election timeouts allowed for a leader to commit after the last fault, and again
+/// for all nodes to catch up.
+const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
+/// The maximum time for which a leader holds an operator's request.
 const CHANGE_MAX: Nanos = 10 * S;
-/// A node checks a small snapshot every 25 s, and retries a repair every 10 s.
+/// The extra time allowed for a snapshot repair. A node scrubs a small snapshot every 25 s, and
+/// retries a repair every 10 s.
 const REPAIR_MAX: Nanos = 40 * S;
-/// How much longer than the run should last clients may take to get enough done.
+/// The maximum time by which a run is extended so that clients reach the required number of
+/// commits.
 const CALM_MAX: Nanos = 120 * S;
 
 impl World {
-    /// The time for faults is over. A last lull comes before everything heals.
+    /// Starts the final quiet period, after which all faults heal. Postponed until the run has had
+    /// enough leader changes.
     pub(crate) fn end_faults(&mut self) {
-        let is_sick = !self.scenario.faults.is_empty() && self.scenario.ends_at > 0;
+        let has_faults = !self.scenario.faults.is_empty() && self.scenario.ends_at > 0;
         if self.phase != Phase::Faults {
             self.queue.push(self.now + 100 * MS, Event::Heal);
             return;
         }
-        if is_sick && self.stats.leader_changes <= LEADER_CHANGES_MIN {
-            // Too quiet: one more leader goes.
+        if has_faults && self.stats.leader_changes <= LEADER_CHANGES_MIN {
+            // Force another leader change.
             if let Some(leader) = self.leader() {
                 let rng = &mut self.rng.fork();
                 self.crash_and_restart(leader, rng);
@@ -46,8 +56,8 @@ impl World {
             self.queue.push(later, Event::Heal);
             return;
         }
-        self.is_last_lull = true;
-        self.begin_lull();
+        self.is_last_quiet_period = true;
+        self.begin_quiet_period();
     }
 
     pub(crate) fn heal(&mut self) {
@@ -55,7 +65,7 @@ impl World {
             .note(self.now, Who::World, "everything heals", 0, 0);
         self.phase = Phase::Recovering { since: self.now };
         (0..self.scenario.nodes()).for_each(|node| self.install_new_release(node));
-        self.end_passing_faults();
+        self.end_transient_faults();
         self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
     }
 
@@ -82,7 +92,7 @@ impl World {
                 since,
                 acknowledged,
             } => match self.epoch_of_leader() {
-                // A hand-over that was asked for before takes an election timeout at most.
+                // A leadership transfer requested earlier may take up to an election timeout.
                 Some(_) if self.now <= since + self.scenario.election_timeout_ms * MS => {}
                 Some(epoch)
                     if self.stats.acknowledged > acknowledged
@@ -99,23 +109,23 @@ impl World {
                     };
                 }
                 _ if self.stats.acknowledged == acknowledged => {
-                    self.check_patience(since, 0, "no batch of any client was committed")?;
+                    self.check_deadline(since, 0, "no batch of any client was committed")?;
                 }
                 _ if self.has_damaged_snapshot() => {
                     self.changed_at = self.now;
                     let what = "a damaged snapshot was not repaired";
-                    self.check_patience(since, REPAIR_MAX, what)?;
+                    self.check_deadline(since, REPAIR_MAX, what)?;
                 }
-                // Each voter may need a step, and the leader a successor.
+                // Allow one step per node, including a leadership transfer.
                 Some(_) if !self.are_voters_settled() => {
                     self.changed_at = self.now;
                     let steps = self.scenario.nodes() as u64;
-                    let more = steps * self.patience() + CHANGE_MAX;
-                    self.check_patience(since, more, "a change of the voters did not end")?;
+                    let more = steps * self.progress_timeout() + CHANGE_MAX;
+                    self.check_deadline(since, more, "a change of the voters did not end")?;
                 }
                 _ => {
                     let since = since.max(self.changed_at);
-                    self.check_patience(since, 0, "not all voters follow one leader")?;
+                    self.check_deadline(since, 0, "not all voters follow one leader")?;
                 }
             },
             Phase::Calm {
@@ -138,21 +148,23 @@ impl World {
                 if self.is_settled() {
                     self.phase = Phase::Over;
                 } else {
-                    self.check_patience(since, 0, "not all nodes caught up")?;
+                    self.check_deadline(since, 0, "not all nodes caught up")?;
                 }
             }
-            Phase::Faults | Phase::Lull { .. } | Phase::Over => {}
+            Phase::Faults | Phase::Quiet { .. } | Phase::Over => {}
         }
         self.queue.push(self.now + WATCH_INTERVAL, Event::Watch);
         Ok(())
     }
 
-    /// A leader hands over when it finds damage, which may be long after the fault.
+    /// Returns whether a node has recently detected corruption. A leader then transfers leadership,
+    /// possibly long after the fault was injected.
     fn has_just_found_damage(&self) -> bool {
-        (self.read_fault_at).is_some_and(|at| self.now < at + self.patience())
+        (self.read_fault_at).is_some_and(|at| self.now < at + self.progress_timeout())
     }
 
-    /// The calm time lasts until the run was long enough and had enough commits.
+    /// Checks that the epoch is stable, and stops the producers once the run is long enough and has
+    /// enough commits.
     fn watch_calm(&mut self, since: Nanos, epoch: Epoch) -> Result<(), Violation> {
         let to = self.newest_epoch();
         if to > epoch {
@@ -160,8 +172,8 @@ impl World {
         }
         let commits_wanted = COMMITS_PER_S_MIN * self.now / S;
         let is_short = self.now < self.scenario.ends_at;
-        // Only a shortened run ends before the operator has switched conditions on.
-        // A node without peers gets no repair, so damage stops its index.
+        // Only a shortened run may end before conditional writes have been exercised. The exception
+        // is a sole node with corruption, which cannot repair it and so cannot build its key index.
         let lacks_keys = self.program.is_none()
             && self.scenario.ends_at >= 60 * S
             && !matches!(self.own_nodes(), [only] if only.is_damaged())
@@ -179,9 +191,9 @@ impl World {
             .iter()
             .any(|node| node.loss != Loss::Nothing)
         {
-            // A new directory counts only after its predecessor was silent for as long as that.
-            let silence = self.patience();
-            return self.check_patience(since, silence, "a lost disk could not be replaced");
+            // A new directory is accepted only after the old one has been silent for this long.
+            let silence = self.progress_timeout();
+            return self.check_deadline(since, silence, "a lost disk could not be replaced");
         }
         self.stop_clients();
         self.phase = Phase::Settling { since: self.now };
@@ -197,12 +209,13 @@ impl World {
         epochs.max().unwrap_or_default()
     }
 
-    /// Whether no voter is there that is preferred to the leader, and all voters follow that one.
+    /// Returns whether all voters follow the leader and no other voter is preferred as leader.
     fn is_preferred_leading(&self) -> bool {
         !self.is_preferred_waiting() && self.is_established()
     }
 
-    /// Whether a voter is preferred to the leader. It may have become a voter only now.
+    /// Returns whether the preferred leader is a voter but another node leads. The preferred node
+    /// may only just have become a voter.
     fn is_preferred_waiting(&self) -> bool {
         let voters = self.voters_of_leader();
         let preferred = self.scenario.preferred_voter();
@@ -213,8 +226,8 @@ impl World {
             .is_some_and(|(preferred, leader)| preferred != leader)
     }
 
-    /// Whether the leader has committed in its epoch, and every voter has fetched from it. Before
-    /// that a voter may stand that has not heard of it.
+    /// Returns whether the leader has committed in its epoch and every voter has fetched from it.
+    /// Until then, a voter that is unaware of the leader may start an election.
     fn is_established(&self) -> bool {
         let has_joined = |node: &Node| {
             let running = node.running.as_ref();
@@ -230,7 +243,8 @@ impl World {
             .own_nodes()
             .iter()
             .filter(|node| voters.contains(&node.id));
-        // A removed voter may have stood for election alone, until the leader begins a newer epoch.
+        // A removed voter may have campaigned alone, and is ahead until the leader starts a newer
+        // epoch.
         let is_newest = self.epoch_of_leader() == Some(self.newest_epoch());
         is_newest && voters.all(has_joined)
     }
@@ -239,13 +253,13 @@ impl World {
         epoch_of(&self.nodes[self.leader()?])
     }
 
-    fn patience(&self) -> Nanos {
-        PATIENCE_ELECTION_TIMEOUTS * self.scenario.election_timeout_ms * MS
+    fn progress_timeout(&self) -> Nanos {
+        RECOVERY_ELECTION_TIMEOUTS * self.scenario.election_timeout_ms * MS
     }
 
-    /// Fails when the usual time and `more` have passed.
-    fn check_patience(&self, since: Nanos, more: Nanos, what: &str) -> Result<(), Violation> {
-        if self.now <= since + self.patience() + more {
+    /// Reports a liveness violation if the standard timeout plus `more` has elapsed after `since`.
+    fn check_deadline(&self, since: Nanos, more: Nanos, what: &str) -> Result<(), Violation> {
+        if self.now <= since + self.progress_timeout() + more {
             Ok(())
         } else {
             Err(self.stuck(since, what))
@@ -265,13 +279,14 @@ impl World {
         nodes.join("; ")
     }
 
-    /// Whether all nodes have the same log and know that it is committed.
+    /// Returns whether no writes are pending and all nodes have flushed and committed the whole
+    /// log.
     fn is_settled(&self) -> bool {
         let end = self.checkers.committed.log().end();
         self.leader().is_some()
             && self.are_states_settled()
             && self.clients.iter().all(|client| client.waits_for.is_none())
-            && self.idempotent.iter().all(Idempotent::is_at_rest)
+            && self.idempotent.iter().all(Idempotent::is_idle)
             && self.own_nodes().iter().all(|node| {
                 let running = node.running.as_ref();
                 running.is_some_and(|running| {
@@ -284,7 +299,8 @@ impl World {
             })
     }
 
-    /// After everything: what do the disks say?
+    /// Runs the final checks, which power-cycle every node and compare its recovered state with the
+    /// committed log.
     pub(crate) fn check_final_logs(&mut self) -> Result<(), Violation> {
         let is_plain = self.program.is_none();
         if !is_plain {
@@ -324,8 +340,8 @@ impl World {
         self.checkers.history.on_final(log)
     }
 
-    /// What a replica learned batch by batch, what it read again after a truncation and what
-    /// recovery finds must be the same.
+    /// Checks that the producer state and group offsets that a replica maintained while running,
+    /// including across truncations, equal those rebuilt by recovery.
     fn check_producers(&self, node: usize, known: Option<&DerivedState>) -> Result<(), Violation> {
         let running = self.nodes[node].running.as_ref();
         let found = running.and_then(|running| running.member.replica.derived_state());
@@ -342,12 +358,12 @@ impl World {
     }
 }
 
-/// Whether a node runs and is not about to stop, or waits for the operator.
+/// Returns whether a node is either up or waiting for a replacement disk.
 fn is_back(node: &Node) -> bool {
     node.is_up() || node.loss == Loss::Disk
 }
 
-/// Whether a node has not noticed yet that its disk has room again.
+/// Returns whether a node's log writer is still waiting for free disk space.
 fn waits_for_room(node: &Node) -> bool {
     let running = node.running.as_ref();
     running.is_some_and(|running| running.writer.waits_for_room())

@@ -1,17 +1,17 @@
-//! What clients ask of a node and hear from it. The service that responds to them is the one that a
-//! node runs; here its requests are made, and its responses are taken apart and judged.
+//! Connects the simulated clients to a node's real client service: builds their requests, and
+//! checks and dispatches the responses.
 
 use crate::checkers::{OpId, Violation};
-use crate::clients::door::GUARDED;
+use crate::clients::access_control::ACL_CLIENTS;
 use crate::clients::key_steps::KEY_CLIENTS;
 use crate::clients::member_steps::MEMBERS;
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::clients::slow_reader::SLOW_READER;
-use crate::clients::workload::{Produced, ReaderTold, Told};
+use crate::clients::workload::{FetchOutcome, ProduceOutcome, Produced};
 use crate::mutant::Mutant;
 use crate::trace::Who;
 use crate::world::World;
-use crate::world::node::{Asked, Reading, Running};
+use crate::world::node::{PendingFetch, PendingProduce, Running};
 use crate::world::setup::{TOPIC_ID, id_of, origin};
 use quorate_format::CommittedOffset;
 use quorate_net::connection_set::{AnswerRoom, ConnectionId};
@@ -25,19 +25,19 @@ use quorate_wire::fetch::{
 use quorate_wire::produce::ProduceResponse;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, Uuid};
 
-/// Producers' connections; each batch has one of its own, which is named after it.
+/// The lane for producer connections. Each batch uses its own connection, numbered by the batch id.
 pub(crate) const PRODUCERS: Lane = Lane::Clients;
-/// Consumers' connections, one for each question.
+/// The lane for consumer connections, with one connection per request.
 pub(crate) const CONSUMERS: Lane = Lane::Loop(0);
-/// The operator's connections, one for each request.
+/// The lane for the operator's connections, with one connection per request.
 pub(crate) const OPERATOR: Lane = Lane::Controllers;
 
-/// The first one whose refusal names the leader.
+/// The Fetch API version that consumers use, the first whose error responses identify the leader.
 pub(crate) const FETCH_VERSION: i16 = 16;
-/// How long a consumer lets it wait for records.
+/// The `max_wait_ms` of a consumer's Fetch requests.
 const FETCH_WAIT_MS: i32 = 200;
 const FETCH_BYTES: i32 = 4096;
-/// Bytes that are appended and not flushed above which a node takes nothing more.
+/// The amount of unflushed data above which a node accepts no more batches.
 const UNFLUSHED_BYTES_MAX: usize = 64 * 1024;
 
 pub(crate) fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
@@ -61,8 +61,8 @@ pub(crate) fn fetch_request(from: Offset, bytes: i32) -> ApiRequest {
     request.into()
 }
 
-/// Beside some appends, a consumer group commits or deletes its offset. Groups come and go, so
-/// that only snapshots know the older ones.
+/// Commits or deletes a consumer group offset for every 16th batch. The group name changes over
+/// time, so that older groups survive only in snapshots.
 fn commit_group_offset(replica: &mut Replica, now: Now, op: OpId) {
     if !op.0.is_multiple_of(16) {
         return;
@@ -73,12 +73,12 @@ fn commit_group_offset(replica: &mut Replica, now: Now, op: OpId) {
         time_ms: now.wall_ms,
         metadata: String::new(),
     });
-    // Only a leader takes it.
+    // This fails unless the node is the leader.
     let _ = replica.append_group_offset(now, &(op.0 / 512).to_string(), offset.as_ref());
 }
 
 impl World {
-    /// A node is asked to append a client's batch.
+    /// Delivers a producer's batch to a node's client service.
     pub(crate) fn produce(
         &mut self,
         node: usize,
@@ -92,16 +92,16 @@ impl World {
             records,
             content,
         } = produced;
-        let asked = Asked {
+        let asked = PendingProduce {
             client,
             content,
             records,
             is_appended: false,
         };
-        // It would leave the batch unread, and the client would wait.
+        // A real node would apply backpressure by leaving the request unread.
         if running.member.replica.unflushed_bytes() > UNFLUSHED_BYTES_MAX {
             self.stats.overloaded += 1;
-            self.refuse(op, asked, Told::Again);
+            self.refuse(op, asked, ProduceOutcome::Again);
             return Ok(());
         }
         running.asked.insert(op, asked);
@@ -124,7 +124,8 @@ impl World {
         Ok(())
     }
 
-    /// What a service that makes this mistake would say at once. The log ended at `end` before.
+    /// Implements the mutants that acknowledge a batch before it is committed. `end` is the log end
+    /// offset before the request.
     fn acknowledge_too_early(
         &mut self,
         node: usize,
@@ -149,12 +150,12 @@ impl World {
         self.acknowledge(op, asked, base)
     }
 
-    /// A consumer asks a node for what follows `from`.
+    /// Delivers a consumer's Fetch at offset `from` to a node's client service.
     pub(crate) fn consume(
         &mut self,
         node: usize,
         running: &mut Running,
-        (reader, question): (usize, u64),
+        (reader, request_id): (usize, u64),
         from: Offset,
     ) -> Result<(), Violation> {
         if self.scenario.mutant == Some(Mutant::UncommittedShown)
@@ -163,23 +164,23 @@ impl World {
         {
             self.checkers.committed.on_shown(id_of(node), *last)?;
         }
-        let reading = Reading {
+        let reading = PendingFetch {
             reader,
             from,
             known: self.checkers.reads.known(),
         };
-        running.reads.insert(question, reading);
+        running.reads.insert(request_id, reading);
         let now = self.nodes[node].clocks(self.now);
-        let origin = origin(question, ApiKey::Fetch, FETCH_VERSION, now);
-        let bytes = self.hurried_bytes(reader).unwrap_or(FETCH_BYTES);
+        let origin = origin(request_id, ApiKey::Fetch, FETCH_VERSION, now);
+        let bytes = self.catch_up_bytes(reader).unwrap_or(FETCH_BYTES);
         running
             .member
             .on_client_request(now, CONSUMERS, origin, fetch_request(from, bytes));
         Ok(())
     }
 
-    /// What readers may be given in a turn: now and then nothing, as if others left their responses
-    /// unread.
+    /// Returns the memory budget for read responses in one iteration. It is occasionally zero, as
+    /// if other clients had left their responses unread.
     pub(crate) fn some_room(&mut self) -> AnswerRoom {
         let bytes = if self.rng.chance(2) { 0 } else { usize::MAX };
         AnswerRoom {
@@ -188,7 +189,7 @@ impl World {
         }
     }
 
-    /// A client has given up and hangs up.
+    /// Drops the pending request of a client that has disconnected.
     pub(crate) fn hang_up(running: &mut Running, lane: Lane, number: u64) {
         match lane {
             PRODUCERS => drop(running.asked.remove(&OpId(number))),
@@ -199,7 +200,7 @@ impl World {
         running.member.service.forget(lane, &gone);
     }
 
-    /// Gives a client the response of a node.
+    /// Dispatches a node's response to the client that sent the request.
     pub(crate) fn on_answer(
         &mut self,
         node: usize,
@@ -207,8 +208,8 @@ impl World {
         answer: Answer,
     ) -> Result<(), Violation> {
         let number = answer.origin.connection.number();
-        if answer.lane == GUARDED {
-            return self.on_guarded_response(node, number, answer.response());
+        if answer.lane == ACL_CLIENTS {
+            return self.on_acl_response(node, number, answer.response());
         }
         match answer.reply {
             Reply::Response(response) if answer.lane == MEMBERS => {
@@ -245,59 +246,62 @@ impl World {
             return Ok(());
         };
         let answer = &response.responses[0].partition_responses[0];
-        let told = match answer.error_code {
+        let outcome = match answer.error_code {
             ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER => {
                 self.stats.duplicates += u64::from(!asked.is_appended);
                 let base = Some(answer.base_offset).filter(|base| *base >= Offset(0));
                 return self.acknowledge(op, asked, base);
             }
-            // It may be committed all the same.
+            // The batch was appended, so it may still be committed.
             ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::REQUEST_TIMED_OUT
                 if asked.is_appended =>
             {
-                self.tell_client(asked.client, op, Told::Unknown);
+                self.notify_client(asked.client, op, ProduceOutcome::Unknown);
                 return Ok(());
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER => {
-                Told::NotLeader(known_id(answer.current_leader.leader_id))
+                ProduceOutcome::NotLeader(known_id(answer.current_leader.leader_id))
             }
             ErrorCode::KAFKA_STORAGE_ERROR => {
                 self.stats.disk_full += 1;
-                Told::Again
+                ProduceOutcome::Again
             }
             ErrorCode::NOT_ENOUGH_REPLICAS => {
                 self.stats.not_ready += 1;
-                Told::Again
+                ProduceOutcome::Again
             }
-            // Only those that send again and again.
-            ErrorCode::REQUEST_TIMED_OUT if asked.client >= self.clients.len() => Told::Again,
+            // These errors are expected only for producers that retry.
+            ErrorCode::REQUEST_TIMED_OUT if asked.client >= self.clients.len() => {
+                ProduceOutcome::Again
+            }
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::INVALID_PRODUCER_EPOCH
                 if asked.client >= self.clients.len() =>
             {
                 self.stats.out_of_order += 1;
-                Told::Again
+                ProduceOutcome::Again
             }
             error => {
                 let node = id_of(node);
                 return Err(Violation::WronglyRefused { node, error });
             }
         };
-        self.refuse(op, asked, told);
+        self.refuse(op, asked, outcome);
         Ok(())
     }
 
-    /// A client's batch was not appended.
-    pub(crate) fn refuse(&mut self, op: OpId, asked: Asked, told: Told) {
+    /// Reports a rejected batch to the checker and to its producer.
+    pub(crate) fn refuse(&mut self, op: OpId, asked: PendingProduce, outcome: ProduceOutcome) {
         let acknowledged = &mut self.checkers.acknowledged;
         acknowledged.on_refused(op, asked.content);
-        self.tell_client(asked.client, op, told);
+        self.notify_client(asked.client, op, outcome);
     }
 
-    /// A client is told that its batch is committed, and mostly where.
+    /// Checks an acknowledgement and delivers it to the producer. `base` is the reported offset, if
+    /// any.
     fn acknowledge(
         &mut self,
         op: OpId,
-        asked: Asked,
+        asked: PendingProduce,
         base: Option<Offset>,
     ) -> Result<(), Violation> {
         self.stats.acknowledged += 1;
@@ -312,11 +316,11 @@ impl World {
             .acknowledged
             .on_acknowledged(op, asked.content, offset, committed)?;
         self.on_known(offset, Offset(offset.0 + i64::from(asked.records)));
-        self.tell_client(asked.client, op, Told::Committed);
+        self.notify_client(asked.client, op, ProduceOutcome::Committed);
         Ok(())
     }
 
-    /// A client knows of a committed batch.
+    /// Records that a client has seen the committed batch at `base..end`.
     pub(crate) fn on_known(&mut self, base: Offset, end: Offset) {
         self.checkers.history.on_known(self.now, base);
         self.checkers.reads.on_known(end);
@@ -326,22 +330,22 @@ impl World {
         &mut self,
         node: usize,
         running: &mut Running,
-        question: u64,
+        request_id: u64,
         mut response: FetchResponse,
     ) -> Result<(), Violation> {
-        let Some(reading) = running.reads.remove(&question) else {
+        let Some(reading) = running.reads.remove(&request_id) else {
             return Ok(());
         };
-        let Reading { reader, from, .. } = reading;
+        let PendingFetch { reader, from, .. } = reading;
         let answer = response.responses[0].partitions.swap_remove(0);
-        let told = match answer.error_code {
+        let outcome = match answer.error_code {
             ErrorCode::NONE => {
                 self.check_end(node, reading, &answer)?;
-                let is_slow = reader == SLOW_READER && self.is_waiting(reader, question);
+                let is_slow = reader == SLOW_READER && self.is_waiting(reader, request_id);
                 let records = answer.records.concat().into();
                 match answer.records.is_empty() {
-                    true => self.tell_reader(reader, question, ReaderTold::Nothing),
-                    false => self.show(node, (reader, question), from, &records)?,
+                    true => self.notify_reader(reader, request_id, FetchOutcome::Nothing),
+                    false => self.show(node, (reader, request_id), from, &records)?,
                 }
                 return match is_slow {
                     true => self.maybe_finish_pass(answer.high_watermark),
@@ -349,30 +353,38 @@ impl World {
                 };
             }
             ErrorCode::OFFSET_OUT_OF_RANGE => {
-                return self.throw_out(node, (reader, question), from, answer.log_start_offset);
+                return self.on_offset_out_of_range(
+                    node,
+                    (reader, request_id),
+                    from,
+                    answer.log_start_offset,
+                );
             }
             ErrorCode::NOT_LEADER_OR_FOLLOWER => {
-                ReaderTold::NotLeader(known_id(answer.current_leader.leader_id))
+                FetchOutcome::NotLeader(known_id(answer.current_leader.leader_id))
             }
             ErrorCode::OFFSET_NOT_AVAILABLE
             | ErrorCode::KAFKA_STORAGE_ERROR
-            | ErrorCode::UNKNOWN_SERVER_ERROR => ReaderTold::Nothing,
-            ErrorCode::CORRUPT_MESSAGE if self.nodes[node].flipped.is_some() => ReaderTold::Nothing,
+            | ErrorCode::UNKNOWN_SERVER_ERROR => FetchOutcome::Nothing,
+            ErrorCode::CORRUPT_MESSAGE if self.nodes[node].flipped.is_some() => {
+                FetchOutcome::Nothing
+            }
             error => {
                 let node = id_of(node);
                 return Err(Violation::WronglyRefused { node, error });
             }
         };
-        self.tell_reader(reader, question, told);
+        self.notify_reader(reader, request_id, outcome);
         Ok(())
     }
 
-    /// What a leader says to be the end must not be behind what somebody knew before it was asked.
-    /// Whoever leads cannot know that another does in these cases: see `leads_for_sure`.
+    /// Checks that a Fetch response's high watermark covers everything that clients had seen before
+    /// the request. Skipped while leases are unreliable, because a leader cannot then know that it
+    /// was deposed (see `leads_for_sure`).
     fn check_end(
         &self,
         node: usize,
-        reading: Reading,
+        reading: PendingFetch,
         response: &FetchPartitionResponse,
     ) -> Result<(), Violation> {
         let end = response.high_watermark;

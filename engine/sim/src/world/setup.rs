@@ -1,5 +1,4 @@
-//! How simulated nodes are set up: their disks, who the voters are, and what the scenario says of
-//! the core and the log.
+//! Builds the disks, identities and configurations of simulated nodes from a scenario.
 
 use crate::scenario::{FirstCommand, RATE_MIN, Scenario};
 use quorate_format::{
@@ -24,28 +23,28 @@ use quorate_wire::ApiKey;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A year: longer than all jumps of a clock together.
+/// The producer expiration time: one year, which exceeds the sum of all clock jumps in a run.
 const NO_EXPIRATION_MS: u64 = 365 * 24 * 3600 * 1000;
 
-/// The listener at which voters reach each other.
+/// The name of the listener for traffic between voters.
 pub(crate) const LISTENER: &str = "CONTROLLER";
 
 /// The topic of the log.
 pub(crate) const TOPIC: &str = "__cluster_metadata";
 pub(crate) const TOPIC_ID: [u8; 16] = [7; 16];
 
-/// The host of the names that lead to the nodes wherever they are. The port is the id.
+/// A host name that resolves to any node's current address. The port selects the node by id.
 pub(crate) const NAMES_HOST: &str = "name";
 
-/// The snapshot of nothing that names the first voters.
+/// The file name of the empty bootstrap snapshot that holds the initial voter set.
 const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 
-/// Where every simulated disk keeps its log.
+/// Returns the log directory, which is the same on every simulated disk.
 pub(crate) fn log_dir() -> PathBuf {
     PathBuf::from("/data/log-0")
 }
 
-/// A disk for a node that joins a quorum, or has fixed voters.
+/// Creates a disk with an empty log directory, as used by joining nodes and static voters.
 pub(crate) fn empty_disk() -> SimDisk {
     let (disk, dir) = (SimDisk::new(), log_dir());
     let parent = dir.parent().unwrap_or(Path::new("/"));
@@ -55,14 +54,14 @@ pub(crate) fn empty_disk() -> SimDisk {
     disk
 }
 
-/// The disk that the first command of a node makes.
-pub(crate) fn formatted_disk(scenario: &Scenario, claim: &Claim) -> SimDisk {
+/// Creates a node's disk as the scenario's format command would leave it.
+pub(crate) fn formatted_disk(scenario: &Scenario, node_config: &NodeConfig) -> SimDisk {
     let disk = empty_disk();
     let first = first_voters(scenario);
     let keys = match scenario.first_command() {
-        _ if first.iter().all(|key| key.id != claim.replica.id) => return disk,
+        _ if first.iter().all(|key| key.id != node_config.replica.id) => return disk,
         FirstCommand::FixedVoters | FirstCommand::Start => return disk,
-        FirstCommand::Standalone => vec![claim.replica],
+        FirstCommand::Standalone => vec![node_config.replica],
         FirstCommand::InitialControllers => first,
     };
     let voters = logged_voters(keys);
@@ -77,7 +76,7 @@ pub(crate) fn formatted_disk(scenario: &Scenario, claim: &Claim) -> SimDisk {
     disk
 }
 
-/// These voters at their first addresses, as a log names them.
+/// Builds a voter set record for `keys` with their initial addresses.
 pub(crate) fn logged_voters(keys: Vec<ReplicaKey>) -> LoggedVoters {
     let logged = |key: ReplicaKey| LoggedVoter {
         key,
@@ -93,10 +92,10 @@ pub(crate) fn logged_voters(keys: Vec<ReplicaKey>) -> LoggedVoters {
     }
 }
 
-/// Opens a log on a disk that nobody uses, and says where it ends.
+/// Recovers the log on an unused disk and returns its end offset.
 ///
 /// # Errors
-/// If it can't be opened.
+/// Fails if the log cannot be opened.
 pub(crate) fn log_end_on(disk: SimDisk, scenario: &Scenario) -> Result<Offset, String> {
     let election = read_quorum_state(&disk, &log_dir()).map_err(|error| error.to_string())?;
     let epoch = election.unwrap_or_default().epoch;
@@ -110,8 +109,8 @@ pub(crate) fn log_config(scenario: &Scenario) -> LogConfig {
     LogConfig {
         segment_bytes: scenario.segment_bytes,
         group_bytes_max: scenario.group_bytes_max,
-        // Clocks that jump by a day now and then must not make one replica forget a producer that
-        // the others know.
+        // Clock jumps of up to a day must not make one replica expire a producer that the others
+        // still track.
         producers: ProducerLimits {
             expiration_ms: NO_EXPIRATION_MS,
             ..ProducerLimits::default()
@@ -120,7 +119,7 @@ pub(crate) fn log_config(scenario: &Scenario) -> LogConfig {
     }
 }
 
-/// Where a node listens until it moves. Its id is the port.
+/// Returns a node's initial address, whose port is the node id.
 pub(crate) fn endpoint(id: NodeId) -> Endpoint {
     let port = u16::try_from(id).expect("a small id");
     Endpoint {
@@ -129,12 +128,13 @@ pub(crate) fn endpoint(id: NodeId) -> Endpoint {
     }
 }
 
-/// Ids of the voters.
+/// Returns the ids of the scenario's voters.
 pub(crate) fn voter_ids(scenario: &Scenario) -> Vec<NodeId> {
     (1..).take(scenario.voters).collect()
 }
 
-/// The first nodes, by address alone: Kafka numbers such servers -2, -3, ...
+/// Returns the first `count` nodes as bootstrap servers, with the placeholder ids -2, -3, ... as in
+/// Kafka.
 fn bootstrap_servers(count: usize) -> Vec<Peer> {
     (0..count)
         .map(id_of)
@@ -154,9 +154,9 @@ fn names_of_others(scenario: &Scenario, own: NodeId) -> Vec<Peer> {
     servers
 }
 
-/// The voters before any change.
+/// Returns the initial voter set.
 pub(crate) fn first_voters(scenario: &Scenario) -> Vec<ReplicaKey> {
-    let first_key = |id| Claim::rightful(scenario, id, 0).replica;
+    let first_key = |id| NodeConfig::new(scenario, id, 0).replica;
     let ids = voter_ids(scenario).into_iter();
     match scenario.first_command() {
         FirstCommand::FixedVoters | FirstCommand::Start => ids.map(ReplicaKey::of).collect(),
@@ -165,25 +165,25 @@ pub(crate) fn first_voters(scenario: &Scenario) -> Vec<ReplicaKey> {
     }
 }
 
-/// Who a node says it is.
+/// A node's configured identity, voters and addresses.
 #[derive(Clone, Debug)]
-pub(crate) struct Claim {
+pub(crate) struct NodeConfig {
     pub(crate) replica: ReplicaKey,
-    /// The voter ids of its configuration.
+    /// The voter ids in the node's configuration.
     pub(crate) voters: Vec<NodeId>,
-    /// The address that it advertises.
+    /// The node's advertised address.
     pub(crate) endpoint: Endpoint,
-    /// The addresses of all nodes when it read its configuration.
+    /// The addresses of all nodes at the time this node read its configuration.
     pub(crate) addresses: Vec<Endpoint>,
-    /// Its bootstrap servers are the names of all nodes.
+    /// Whether the node uses the stable host names of all other nodes as bootstrap servers.
     pub(crate) has_names: bool,
-    /// The hash of the name of its quorum.
+    /// The hash of the quorum name, if one is configured.
     pub(crate) name: Option<u64>,
 }
 
-impl Claim {
-    /// What is true of node `id` with its `disks`-th disk.
-    pub(crate) fn rightful(scenario: &Scenario, id: NodeId, disks: u8) -> Self {
+impl NodeConfig {
+    /// Creates the correct configuration for node `id` after `disks` disk replacements.
+    pub(crate) fn new(scenario: &Scenario, id: NodeId, disks: u8) -> Self {
         let mut directory_id = [id.unsigned_abs() as u8; 16];
         directory_id[15] = disks;
         Self {
@@ -202,7 +202,7 @@ impl Claim {
         }
     }
 
-    /// What the process says that has drawn this number at its start.
+    /// Returns the identity that a process with the start id `start` presents to its peers.
     pub(crate) fn introduction(&self, start: u64) -> Introduction {
         Introduction {
             client_endpoint: None,
@@ -216,7 +216,7 @@ impl Claim {
     }
 }
 
-/// All voters, as every node is told of them.
+/// Returns the scenario's voters as a static voter set with their initial addresses.
 pub(crate) fn voters(scenario: &Scenario) -> VoterSet {
     voter_set(&voter_ids(scenario), &[])
 }
@@ -230,18 +230,18 @@ fn voter_set(ids: &[NodeId], addresses: &[Endpoint]) -> VoterSet {
     VoterSet::new(ids.iter().copied().map(voter).collect())
 }
 
-pub(crate) fn raft_config(scenario: &Scenario, claim: &Claim, seed: u64) -> Config {
+pub(crate) fn raft_config(scenario: &Scenario, node_config: &NodeConfig, seed: u64) -> Config {
     Config {
-        local: claim.replica,
-        voters: voter_set(&claim.voters, &claim.addresses),
-        bootstrap: if claim.has_names {
-            names_of_others(scenario, claim.replica.id)
+        local: node_config.replica,
+        voters: voter_set(&node_config.voters, &node_config.addresses),
+        bootstrap: if node_config.has_names {
+            names_of_others(scenario, node_config.replica.id)
         } else if scenario.bootstrap {
             bootstrap_servers(scenario.voters)
         } else {
             Vec::new()
         },
-        local_endpoint: claim.endpoint.clone(),
+        local_endpoint: node_config.endpoint.clone(),
         election_timeout_ms: scenario.election_timeout_ms,
         fetch_timeout_ms: scenario.fetch_timeout_ms(),
         progress_timeout_ms: scenario.fetch_timeout_ms() * 3 / 2,
@@ -263,12 +263,12 @@ pub(crate) fn raft_config(scenario: &Scenario, claim: &Claim, seed: u64) -> Conf
     }
 }
 
-/// Ids begin at 1.
+/// Converts a zero-based node index to its node id.
 pub(crate) fn id_of(node: usize) -> NodeId {
     NodeId::try_from(node).expect("few nodes") + 1
 }
 
-/// The service of node `id`.
+/// Creates the client service for node `id`.
 pub(crate) fn client_service(
     scenario: &Scenario,
     id: NodeId,
@@ -304,7 +304,7 @@ pub(crate) fn client_service(
     )
 }
 
-/// Where a simulated request comes from.
+/// Creates the origin of a simulated client request on connection `number`.
 pub(crate) fn origin(number: u64, api: ApiKey, version: i16, now: Now) -> Origin {
     Origin {
         connection: ConnectionId::of_number(number),

@@ -1,12 +1,11 @@
-//! What quorum to make: see [`Voters::of`].
+//! The builder that configures, formats and starts a test quorum. See [`Voters::of`].
 
-use crate::machine::{
-    MachineLock, PEER_PORT_DISTANCE, PortBlock, THIRD_PORT_DISTANCE, needs_any_file_system,
-};
+use crate::machine::{MachineLock, PEER_PORT_DISTANCE, THIRD_PORT_DISTANCE, needs_any_file_system};
 use crate::network::Network;
 use crate::program::own_quorate;
 use crate::settings::Settings;
-use crate::voters::{MakeCommand, Node, Prepare, Voters};
+use crate::timeouts::FailureDetection;
+use crate::voters::{MakeCommand, Node, Prepare, Servers, Setup, Voters};
 use quorate_raft::NodeId;
 use std::error::Error;
 use std::fs;
@@ -14,53 +13,69 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-/// The cluster that voters belong to if nothing else is said.
+/// The default cluster id for formatted data directories.
 pub const CLUSTER_ID: &str = "testbed";
 
-/// What quorum to make. [`Voters::of`] has more choices.
+/// The parameters of [`Voters::format`]. The builder from [`Voters::of`] has more options.
 pub struct Layout<'a> {
-    /// Program to start voters with; `None`: [`own_quorate`](crate::own_quorate).
+    /// The binary that the voters run. `None` selects [`own_quorate`](crate::own_quorate).
     pub program: Option<&'a Path>,
-    /// Where the voters keep their data. It is emptied first.
+    /// The directory for the voters' data. Any existing contents are deleted.
     pub directory: &'a Path,
-    /// How many there are, with ids from 1.
+    /// The number of voters. Their ids start at 1.
     pub voters: u16,
-    /// What stands between them, if they can be cut off from each other.
+    /// An optional proxy network between the voters, used to inject partitions and delays.
     pub network: Option<Network>,
-    /// `KEY=VALUE` for the configuration of each, beside its addresses.
+    /// Additional `KEY=VALUE` settings for every voter.
     pub settings: &'a [String],
-    /// How their logs are flushed, as `quorate format` is told: to try the methods out takes it two
-    /// seconds for each voter. `None`: the default, which `quorate dev` has as well.
+    /// The flush method passed to `quorate format`. `None` selects `parallel`, because measuring
+    /// the methods with `auto` takes two seconds per voter.
     pub flush_method: Option<&'a str>,
 }
 
 impl Voters {
-    /// So many voters, with ids from 1, and with ports and directories of their own.
+    /// Describes a quorum for a test. Its nodes run `quorate start`, have ids from 1, and wait for
+    /// a share of the machine. Failure detection is off, unless there is only one voter, which no
+    /// other node could replace.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn servers(voters: u16) -> VotersBuilder {
+        let mut builder = Self::of(voters).among_few();
+        builder.setup = Setup::Start;
+        if voters > 1 {
+            builder.detection = FailureDetection::Off;
+        }
+        builder
+    }
+
+    /// Describes a quorum of fixed voters with ids from 1 and default timeouts. Its nodes run
+    /// `quorate format` and `quorate server`, which every release supports.
     #[must_use]
     pub fn of(voters: u16) -> VotersBuilder {
         VotersBuilder {
             voters,
             observers: 0,
+            setup: Setup::AnyRelease,
+            detection: FailureDetection::Default,
             program: None,
             directory: None,
             cluster_id: CLUSTER_ID.to_owned(),
             flush_method: "parallel".to_owned(),
             network: None,
             settings: Vec::new(),
-            prepare: Box::new(|_| ()),
+            prepare: None,
             others: Vec::new(),
             lock: None,
         }
     }
 
-    /// Formats a directory for each voter; none runs yet.
+    /// Formats a data directory for each voter, without starting any of them.
     ///
     /// # Errors
-    /// The program is not there, or refuses, or there are no free ports.
+    /// Returns an error if the binary is missing, formatting fails, or no ports are free.
     pub fn format(layout: Layout<'_>) -> Result<Self, Box<dyn Error>> {
-        // What a run before left, if there is anything, is not of this quorum.
+        // Data left by an earlier run belongs to a different quorum.
         let _ = fs::remove_dir_all(layout.directory);
         let mut voters = Self::of(layout.voters)
             .directory(layout.directory)
@@ -76,98 +91,116 @@ impl Voters {
     }
 }
 
-/// A quorum that is not there yet.
+/// A builder for a [`Voters`] cluster.
 pub struct VotersBuilder {
     voters: u16,
     observers: u16,
+    setup: Setup,
+    detection: FailureDetection,
     program: Option<PathBuf>,
     directory: Option<PathBuf>,
     cluster_id: String,
     flush_method: String,
     network: Option<Network>,
-    /// For one node, or for all.
+    /// Additional settings, each with the node it applies to. `None` means all nodes.
     settings: Vec<(Option<NodeId>, String)>,
-    prepare: Prepare,
+    prepare: Option<Prepare>,
     others: Vec<(NodeId, MakeCommand)>,
     lock: Option<fn() -> io::Result<MachineLock>>,
 }
 
 impl VotersBuilder {
-    /// Adds nodes without a vote. Their ids follow those of the voters.
+    /// Uses `quorate format`, `quorate server` and fixed voters instead of `quorate start`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn formatted(mut self) -> Self {
+        self.setup = Setup::Formatted;
+        self
+    }
+
+    /// Chooses how the nodes detect failures. An explicit [`Self::setting`] takes precedence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detection(mut self, detection: FailureDetection) -> Self {
+        self.detection = detection;
+        self
+    }
+
+    /// Sets the number of non-voting nodes. Their ids follow those of the voters.
     #[must_use]
     pub fn observers(mut self, count: u16) -> Self {
         self.observers = count;
         self
     }
 
-    /// The program to start. Default: [`own_quorate`].
+    /// Sets the binary that the nodes run. Defaults to [`own_quorate`].
     #[must_use]
     pub fn program(mut self, path: impl Into<PathBuf>) -> Self {
         self.program = Some(path.into());
         self
     }
 
-    /// Where data, configurations and logs are kept. Default: a directory beside the program, which
-    /// is removed in the end.
+    /// Sets the directory for data, configuration and log files. Defaults to a temporary directory
+    /// next to the binary.
     #[must_use]
     pub fn directory(mut self, path: impl Into<PathBuf>) -> Self {
         self.directory = Some(path.into());
         self
     }
 
-    /// The cluster to format the directories for. Default: [`CLUSTER_ID`].
+    /// Sets the cluster id used to format the data directories. Defaults to [`CLUSTER_ID`].
     #[must_use]
     pub fn cluster_id(mut self, id: &str) -> Self {
         id.clone_into(&mut self.cluster_id);
         self
     }
 
-    /// How the logs are flushed, as `quorate format --flush-method` takes it. Default: `parallel`,
-    /// since `auto` measures for two seconds.
+    /// Sets the value of `quorate format --flush-method`. Defaults to `parallel`, because `auto`
+    /// spends two seconds on measurements.
     #[must_use]
     pub fn flush_method(mut self, name: &str) -> Self {
         name.clone_into(&mut self.flush_method);
         self
     }
 
-    /// Puts a network between the nodes that can cut them off from each other. They have no admin
-    /// listener then.
+    /// Routes traffic between the nodes through `network`, so that a test can partition them. The
+    /// nodes then have no admin listeners, because the relays use those ports.
     #[must_use]
     pub fn network(mut self, network: Network) -> Self {
         self.network = Some(network);
         self
     }
 
-    /// `KEY=VALUE` for the configuration of all nodes, or several of them, one a line.
+    /// Adds `KEY=VALUE` settings, one per line, to the configuration of every node.
     #[must_use]
     pub fn setting(mut self, setting: impl Into<String>) -> Self {
         self.settings.push((None, setting.into()));
         self
     }
 
-    /// The same for one node.
+    /// Adds `KEY=VALUE` settings, one per line, to the configuration of node `id`.
     #[must_use]
     pub fn setting_of(mut self, id: NodeId, setting: impl Into<String>) -> Self {
         self.settings.push((Some(id), setting.into()));
         self
     }
 
-    /// Where one node keeps its data, for example on a disk that fails.
+    /// Sets the data directory of node `id`, for example to put it on a failing disk.
     #[must_use]
     pub fn data_dir(self, id: NodeId, path: &Path) -> Self {
         self.setting_of(id, format!("log.dirs={}", path.display()))
     }
 
-    /// Applies `prepare` to every command, when it has its arguments: a user, limits, forbidden
-    /// system calls.
+    /// Sets a callback that adjusts each `quorate` command before it runs, for example to change
+    /// the user, set resource limits or block system calls.
     #[must_use]
     pub fn prepare(mut self, prepare: impl Fn(&mut Command) + Send + Sync + 'static) -> Self {
-        self.prepare = Box::new(prepare);
+        self.prepare = Some(Box::new(prepare));
         self
     }
 
-    /// Runs another program as one of the nodes. `command` makes its command from the path of its
-    /// configuration. Its data directory is made, and not formatted.
+    /// Runs a different application as node `id`. `command` builds its command line from the path
+    /// of the configuration file. The node's data directory is created but not formatted.
     #[must_use]
     pub fn other_program(
         mut self,
@@ -178,56 +211,48 @@ impl VotersBuilder {
         self
     }
 
-    /// Has the quorum wait until few others run: see [`MachineLock::acquire`].
+    /// Makes the quorum wait for a share of the machine. See [`MachineLock::acquire`].
     #[must_use]
     pub fn among_few(mut self) -> Self {
         self.lock = Some(MachineLock::acquire);
         self
     }
 
-    /// Has the quorum wait until no others run: see [`MachineLock::acquire_alone`].
+    /// Makes the quorum wait for exclusive use of the machine. See [`MachineLock::acquire_alone`].
     #[must_use]
     pub fn alone(mut self) -> Self {
         self.lock = Some(MachineLock::acquire_alone);
         self
     }
 
-    /// Writes the configurations. No directory is formatted and no node runs.
+    /// Writes the configuration files, without formatting or starting any node.
     ///
     /// # Errors
-    /// The program is not there, there are no free ports, or a file cannot be written.
+    /// Returns an error if the binary is missing, no ports are free, or a file cannot be written.
     pub fn configure(self) -> Result<Voters, Box<dyn Error>> {
         let machine = self.lock.map(|lock| lock()).transpose()?;
         let program = match &self.program {
             Some(program) => program.clone(),
             None => own_quorate()?,
         };
-        let (directory, scratch) = match &self.directory {
-            Some(directory) => (directory.clone(), None),
+        let mut cluster = match &self.directory {
+            Some(directory) => Voters::in_directory(directory, "voter-", machine)?,
             None => {
-                let beside = program.parent().ok_or("the program is in no directory")?;
-                let scratch = tempfile::tempdir_in(beside)?;
-                (scratch.path().to_owned(), Some(scratch))
+                let parent = program.parent().ok_or("the program is in no directory")?;
+                Voters::temporary(parent, "voter-", machine)?
             }
         };
-        fs::create_dir_all(&directory)
-            .map_err(|error| format!("{}: {error}", directory.display()))?;
-        let directory = directory.canonicalize()?;
-        let ports = PortBlock::acquire()?;
         let ids = 1..=NodeId::from(self.voters + self.observers);
-        let node = |id| self.node(id, &directory, ports.base());
-        let nodes = ids.map(node).collect::<Result<_, _>>()?;
-        Ok(Voters {
+        let node = |id| self.node(id, cluster.directory(), cluster.base_port());
+        cluster.kind = Servers {
             program,
-            nodes,
+            setup: self.setup,
+            nodes: ids.map(node).collect::<Result<_, _>>()?,
             voters: usize::from(self.voters),
-            network: self.network,
             prepare: self.prepare,
-            ports,
-            has_told: AtomicBool::default(),
-            scratch,
-            _machine: machine,
-        })
+        };
+        cluster.network = self.network;
+        Ok(cluster)
     }
 
     /// Writes the configuration of a node, and puts a relay in front of it if there is a network.
@@ -247,7 +272,8 @@ impl VotersBuilder {
                 (THIRD_PORT_DISTANCE, "none".to_owned(), advertised)
             }
         };
-        let voter = |id| format!("{id}@127.0.0.1:{}", port(id) + distance);
+        let address = |id| format!("127.0.0.1:{}", port(id) + distance);
+        let voter = |id| format!("{id}@{}", address(id));
         let voters: Vec<_> = (1..=NodeId::from(self.voters)).map(voter).collect();
         let mut settings = Settings::default();
         settings.set(&format!(
@@ -258,6 +284,15 @@ impl VotersBuilder {
             voters.join(","),
             directory.join(format!("voter-{id}")).display(),
         ))?;
+        if self.setup == Setup::Start && id > NodeId::from(self.voters) {
+            // This is what `quorate start --join` configures.
+            let servers = Vec::from_iter((1..=NodeId::from(self.voters)).map(address)).join(",");
+            settings.set("controller.quorum.voters=")?;
+            settings.set(&format!("controller.quorum.bootstrap.servers={servers}"))?;
+        }
+        for (key, value) in self.detection.settings() {
+            settings.set(&format!("{key}={value}"))?;
+        }
         if needs_any_file_system(directory) {
             settings.set("log.dirs.any.file.system=true")?;
         }
@@ -276,16 +311,19 @@ impl VotersBuilder {
             settings,
             config,
             other: other.map(|(_, make)| Arc::clone(make)),
-            process: None,
             started_ms: 0,
         })
     }
 
-    /// Formats the directories. No node runs.
+    /// Configures the nodes and formats their data directories, without starting them.
     ///
     /// # Errors
-    /// See [`Self::configure`]; or a directory cannot be formatted.
+    /// Returns an error if [`Self::configure`] or formatting fails, or if the nodes are set up to
+    /// run `quorate start`, which needs no formatting.
     pub fn format(self) -> Result<Voters, Box<dyn Error>> {
+        if self.setup == Setup::Start {
+            return Err("`quorate start` needs no formatting. Call configure() instead".into());
+        }
         let (cluster_id, method) = (self.cluster_id.clone(), self.flush_method.clone());
         let voters = self.configure()?;
         voters.format_nodes(&cluster_id, &method)?;
@@ -297,7 +335,10 @@ impl VotersBuilder {
     /// # Errors
     /// See [`Self::format`] and [`Voters::start_all`].
     pub fn start(self) -> Result<Voters, Box<dyn Error>> {
-        let mut voters = self.format()?;
+        let mut voters = match self.setup {
+            Setup::Start => self.configure()?,
+            Setup::Formatted | Setup::AnyRelease => self.format()?,
+        };
         voters.start_all()?;
         Ok(voters)
     }

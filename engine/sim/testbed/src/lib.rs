@@ -1,26 +1,43 @@
-//! Real voters on this machine: processes of their own that can be killed, stopped, cut off from
-//! each other, and made well again.
+//! A harness that runs real Quorate nodes on one machine and injects faults into them.
 //!
-//! For programs that look at a quorum from outside: the tests of the node, the load generator, and
-//! the simulator's checkers. Nothing here judges what the voters do. It blocks, and it has threads
-//! of its own.
+//! Tests, benchmarks and the simulator's checks of real processes all start their nodes through
+//! [`Cluster`]. [`Voters`] is a cluster of `quorate` processes. A [`Network`] between them delays
+//! and cuts connections. [`MachineLock`] and [`PortBlock`] let many clusters share the machine,
+//! also across test binaries.
+//!
+//! The harness only controls the nodes, and leaves all checks of their behavior to its caller. Its
+//! calls block, and it starts threads of its own.
 #![forbid(unsafe_code)]
-#![allow(clippy::disallowed_methods)] // it waits for processes
+#![allow(clippy::disallowed_methods)] // the harness waits for real processes
 
 mod builder;
+mod cluster;
 mod conversation;
 mod machine;
 mod model_disk;
 mod network;
 mod program;
 mod settings;
+mod timeouts;
 mod voters;
+mod wait;
 
 pub use builder::{CLUSTER_ID, Layout, VotersBuilder};
+pub use cluster::Cluster;
+#[doc(hidden)]
+pub use cluster::{
+    barrier::{flush_log, has_finished_bootstrap},
+    logs::capture_embedded_logs,
+    process::Process,
+};
 pub use conversation::Witness;
 pub use machine::{MachineLock, PortBlock, free_base_port, needs_any_file_system};
 #[doc(hidden)]
 pub use model_disk::{DiskCounts, DiskModel, DiskSpeed, FileSystem, ModelDisk};
 pub use network::{Network, Way};
 pub use program::own_quorate;
-pub use voters::{TOPIC, Voters};
+#[doc(hidden)]
+pub use timeouts::{FailureDetection, SKIP_BOOTSTRAP_WAIT};
+pub use voters::{Servers, TOPIC, Voters};
+#[doc(hidden)]
+pub use wait::{WAIT_LIMIT, poll_until, wait_for};

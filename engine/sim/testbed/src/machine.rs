@@ -1,9 +1,10 @@
-//! What the quorums of one machine share: its CPUs, its disk and its ports.
+//! Shares the CPUs, disk and ports of one machine among concurrent test clusters.
 //!
-//! The locks are kernel locks on files. A killed program leaves none behind, and two `cargo test`
-//! with different target directories respect each other.
+//! All locks are kernel file locks in a per-user temporary directory. A killed process therefore
+//! leaves no stale lock, and `cargo test` runs with different target directories still coordinate.
 
 use quorate_storage::FsKind;
+use std::cell::RefCell;
 use std::error::Error;
 use std::fs::{self, File};
 use std::io;
@@ -11,73 +12,89 @@ use std::net::TcpListener;
 use std::num::NonZero;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread::{available_parallelism, sleep};
 use std::time::Duration;
 
-/// A voter's port for peers is this much above its port for clients.
+/// The offset from a node's client port to its controller port.
 pub(crate) const PEER_PORT_DISTANCE: u16 = 100;
 
-/// And that of its admin listener, or of the relay in front of it.
+/// The offset from a node's client port to its admin port, or to its relay's port if it has one.
 pub(crate) const THIRD_PORT_DISTANCE: u16 = 150;
 
-/// The last ports of a block are for other listeners. A relay there may outlive its test.
+/// The offset of the spare ports at the end of a block, which tests use for additional listeners. A
+/// relay on such a port may outlive its test.
 pub(crate) const SPARE_PORT_DISTANCE: u16 = 190;
 
-/// Linux takes the ports of outgoing connections from 32768 and up.
+/// The start of the first port block. All blocks lie below 32768, where Linux's ephemeral ports
+/// begin.
 const FIRST_PORT: u16 = 20_000;
 const BLOCK_PORTS: u16 = 200;
 const BLOCKS: u16 = 60;
 const NODES_MAX: u16 = 20;
 
-/// How often a quorum that waits for the machine looks again.
+/// The polling interval while waiting for a free share of the machine.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Held by a quorum that needs much of the machine. There are as many of them at a time as there
-/// are processors; more would slow each other down.
+/// Clusters spend most of their time waiting, so several of them can share a CPU.
+const CLUSTERS_PER_CPU: usize = 3;
+
+thread_local! {
+    /// The lock that the test on this thread holds, if any.
+    static HELD: RefCell<Weak<Vec<File>>> = const { RefCell::new(Weak::new()) };
+}
+
+/// A share of the machine, which limits how many tests run clusters at the same time.
 pub struct MachineLock {
-    _machine: File,
-    _place: Option<File>,
+    _files: Arc<Vec<File>>,
 }
 
 impl MachineLock {
-    /// Waits until fewer quorums of this user hold a lock than there are processors.
+    /// Waits for one of this user's shares of the machine. There are three for each CPU.
+    ///
+    /// A thread that already holds a lock reuses it. Otherwise tests that need two clusters could
+    /// deadlock, each with one share.
     ///
     /// # Errors
-    /// There is no directory for temporary files.
+    /// Returns an error if the lock files cannot be created in the temporary directory.
     pub fn acquire() -> io::Result<Self> {
+        if let Some(files) = HELD.with_borrow(Weak::upgrade) {
+            return Ok(Self { _files: files });
+        }
         let _next = Self::come_next()?;
         let machine = lock_file("machine")?;
         machine.lock_shared()?;
-        let places = available_parallelism().map_or(1, NonZero::get);
+        let shares = CLUSTERS_PER_CPU * available_parallelism().map_or(1, NonZero::get);
         loop {
-            for place in 0..places {
-                let file = lock_file(&format!("machine-{place}"))?;
+            for share in 0..shares {
+                let file = lock_file(&format!("machine-{share}"))?;
                 if file.try_lock().is_ok() {
-                    return Ok(Self {
-                        _machine: machine,
-                        _place: Some(file),
-                    });
+                    return Ok(Self::hold(vec![machine, file]));
                 }
             }
             sleep(LOOK_AGAIN);
         }
     }
 
-    /// Waits until no other quorum of this user holds a lock: for tests that measure.
+    /// Waits until no other cluster of this user holds a lock. Use this for tests that measure.
     ///
     /// # Errors
-    /// There is no directory for temporary files.
+    /// Returns an error if the lock files cannot be created in the temporary directory.
     pub fn acquire_alone() -> io::Result<Self> {
         let _next = Self::come_next()?;
         let machine = lock_file("machine")?;
         machine.lock()?;
-        Ok(Self {
-            _machine: machine,
-            _place: None,
-        })
+        Ok(Self::hold(vec![machine]))
     }
 
-    /// Keeps others waiting that come later. Otherwise one that must be alone might never be.
+    fn hold(files: Vec<File>) -> Self {
+        let files = Arc::new(files);
+        HELD.set(Arc::downgrade(&files));
+        Self { _files: files }
+    }
+
+    /// Takes the lock that blocks later callers while this one waits. Without it, shared locks
+    /// could starve a test that needs the machine exclusively.
     fn come_next() -> io::Result<File> {
         let next = lock_file("machine-next")?;
         next.lock()?;
@@ -85,19 +102,21 @@ impl MachineLock {
     }
 }
 
-/// 200 ports that no other quorum uses as long as this value lives, in the order of `quorate dev`:
-/// clients from the first port on, peers 100 higher, admin listeners 150 higher.
+/// A range of 200 ports, reserved for one cluster until this value is dropped.
+///
+/// The layout matches `quorate dev`: client ports start at the base port, controller ports at
+/// offset 100, and admin ports at offset 150.
 pub struct PortBlock {
     base: u16,
     _file: File,
 }
 
 impl PortBlock {
-    /// Takes a block that nobody holds and nobody listens in. The next call takes another block,
-    /// so that forgotten clients of one quorum do not reach the next one.
+    /// Reserves a block that is neither locked nor in use by a listener. Each call starts its
+    /// search at a different block, so that leftover clients of one cluster do not reach the next.
     ///
     /// # Errors
-    /// There is no such block.
+    /// Returns an error if no block is free or a lock file cannot be opened.
     pub fn acquire() -> Result<Self, Box<dyn Error>> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let start = std::process::id() + NEXT.fetch_add(1, Ordering::Relaxed);
@@ -109,7 +128,7 @@ impl PortBlock {
             .ok_or("no free ports between 20000 and 32000")??)
     }
 
-    /// `None` if somebody uses the block.
+    /// Reserves block `number`, or returns `None` if it is in use.
     fn try_acquire(number: u16) -> io::Result<Option<Self>> {
         let file = lock_file(&format!("ports-{number}"))?;
         if file.try_lock().is_err() {
@@ -125,27 +144,28 @@ impl PortBlock {
         Ok(is_free.then_some(Self { base, _file: file }))
     }
 
-    /// The first port: what `quorate dev --base-port` takes.
+    /// Returns the first port of the block, suitable for `quorate dev --base-port`.
     #[must_use]
     pub fn base(&self) -> u16 {
         self.base
     }
 }
 
-/// A base port with all the ports free that `voters` voters on it take, in the distances that
-/// `quorate dev` keeps.
+/// Returns a base port at which the ports that `quorate dev` needs for `voters` voters are
+/// currently free. The ports do not stay reserved.
 ///
 /// # Errors
-/// There is none.
+/// Returns an error if no port block is free.
 ///
 /// # Panics
-/// If there are more than 20 voters.
+/// Panics if there are more than 20 voters.
 pub fn free_base_port(voters: u16) -> Result<u16, Box<dyn Error>> {
     assert!(voters <= NODES_MAX, "{voters} voters on {NODES_MAX} ports");
     PortBlock::acquire().map(|ports| ports.base())
 }
 
-/// Whether a node in `dir` may need `log.dirs.any.file.system`. Older releases refuse that key.
+/// Returns whether a node in `dir` may need `log.dirs.any.file.system`. The key is set only when
+/// needed, because older releases reject it.
 #[doc(hidden)]
 #[must_use]
 pub fn needs_any_file_system(dir: &Path) -> bool {

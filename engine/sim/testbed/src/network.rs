@@ -1,13 +1,17 @@
-//! A relay in front of each voter's controller listener, so that voters can be cut off from each
-//! other, and their links made slow or lossy.
+//! TCP relays that inject partitions, latency, packet loss and bandwidth limits between voters.
 //!
-//! As in a real network nobody is refused: what is sent waits, and arrives when the way is free
-//! again. Who is at the other end of a connection stands in its first request.
+//! Each voter advertises the port of a relay that forwards to its controller listener. The relay
+//! identifies the connecting voter by the client id in its first request, and applies the [`Way`]
+//! configured for each direction.
+//!
+//! Faults look as they would over real TCP. A partition does not refuse connections or drop bytes:
+//! the data is held back until the link heals. A lost packet appears as a retransmission delay.
+//! Bytes on one connection always arrive in order.
 
 use crate::conversation::{Conversation, Ear, Witness};
 use quorate_raft::NodeId;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_socket_recv_buffer_size;
+use rustix::net::{listen, shutdown};
 use rustix::thread::set_current_timer_slack;
 use std::collections::HashMap;
 use std::fmt;
@@ -16,46 +20,49 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Where the client id stands in a request: behind length, API, version and correlation id.
+/// The byte offset of the client id in a request, after the length, API key, version and
+/// correlation id.
 const CLIENT_ID_AT: usize = 12;
 
-/// What voters call themselves in their requests, before the id.
+/// The prefix of a voter's client id, which is followed by its node id.
 const PEER_NAME: &str = "raft-client-";
 
-/// Who is no voter.
+/// The placeholder node id for an endpoint that is not a voter.
 const NOBODY: NodeId = -1;
 
-/// Between two looks whether the way is free again, or the door closed.
-const PAUSE: Duration = Duration::from_millis(2);
+/// The length of the accept queue of a reopened port.
+const BACKLOG: i32 = 128;
 
-/// So often in a second something gets through on a thin way.
+/// The number of chunks forwarded per second on a bandwidth-limited link.
 const THIN_STEPS_PER_S: usize = 100;
 
-/// What the kernel keeps for a thin way at most.
+/// The socket receive buffer size on a bandwidth-limited link.
 const THIN_BUFFER_BYTES: usize = 32 * 1024;
 
-/// How long TCP waits before it sends a lost packet again.
+/// The simulated TCP retransmission timeout for a lost packet.
 const RESENT_AFTER: Duration = Duration::from_millis(200);
 
-/// One direction between two voters.
+/// The faults injected into one direction of the link between two voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Way {
-    /// Nothing gets through.
+    /// Whether the link is partitioned, which holds back all traffic.
     pub is_cut: bool,
-    /// How much later everything arrives.
+    /// The latency added to all traffic on the link.
     pub delay: Duration,
-    /// Of so many packets one is lost, and so comes late; 0: none.
+    /// The packet loss rate: one packet in this many is delayed as if retransmitted. 0 disables
+    /// loss.
     pub loses_one_of: u32,
-    /// So much gets through in a second, on each connection; 0: as much as comes.
+    /// The bandwidth limit per connection, in bytes per second. 0 means unlimited.
     pub bytes_per_s: u32,
 }
 
 impl Way {
-    /// How much to take from the sender at once, so that bytes arrive steadily on a thin way.
+    /// Returns how many bytes to read at once, up to `most`. A bandwidth-limited link uses small
+    /// reads so that data arrives steadily.
     fn room(&self, most: usize) -> usize {
         match self.bytes_per_s {
             0 => most,
@@ -82,7 +89,8 @@ impl fmt::Display for Way {
     }
 }
 
-/// The ways between the voters. Its threads end with the process.
+/// A set of TCP relays that inject network faults between voters. The listener threads run until
+/// the process exits.
 #[derive(Clone, Default)]
 pub struct Network(Arc<Shared>);
 
@@ -90,23 +98,42 @@ pub struct Network(Arc<Shared>);
 struct Shared {
     witness: Option<Arc<dyn Witness>>,
     state: Mutex<State>,
+    /// Wakes the threads that wait for a link to heal or for a port to reopen.
+    changed: Condvar,
     packets: AtomicU32,
 }
 
 #[derive(Default)]
 struct State {
-    /// By sender and receiver; those that are not here are free.
+    /// Link faults, keyed by sender and receiver. Links without an entry are healthy.
     ways: HashMap<(NodeId, NodeId), Way>,
     /// Voters whose ports refuse connections.
     closed: Vec<NodeId>,
-    /// Who is at the ends of each connection, and its two halves, by number.
+    /// The listening socket of each relay, with the voter that it forwards to.
+    listeners: Vec<(NodeId, Arc<TcpListener>)>,
+    /// The node ids and the two sockets of each relayed connection, keyed by connection number.
     connections: HashMap<u64, ([NodeId; 2], [TcpStream; 2])>,
-    /// Connections so far.
+    /// The number of connections made so far, used to number them.
     made: u64,
 }
 
+impl State {
+    /// Starts or stops listening on the ports of `voter`, according to `closed`. Shutting down a
+    /// listening socket interrupts `accept` and refuses connections, but keeps the port bound.
+    fn update_listeners(&self, voter: NodeId) {
+        for (_, listener) in self.listeners.iter().filter(|(id, _)| *id == voter) {
+            if self.closed.contains(&voter) {
+                // This fails if the socket has been shut down already.
+                let _ = shutdown(listener, rustix::net::Shutdown::Read);
+            } else {
+                listen(listener, BACKLOG).expect("the relay still owns its port");
+            }
+        }
+    }
+}
+
 impl Network {
-    /// Free ways, and somebody who listens to what is said on them.
+    /// Creates a network without faults that reports the traffic between voters to `witness`.
     #[must_use]
     pub fn overheard_by(witness: Arc<dyn Witness>) -> Self {
         Self(Arc::new(Shared {
@@ -115,36 +142,31 @@ impl Network {
         }))
     }
 
-    /// Relays what comes to `port` to `voter`, whose listener is at `target`.
+    /// Starts a relay that forwards connections from `port` to `voter`'s listener on port `target`.
     ///
     /// # Errors
-    /// The port is taken.
+    /// Returns an error if `port` cannot be bound.
     pub fn relay(&self, port: u16, voter: NodeId, target: u16) -> io::Result<()> {
-        let listener = TcpListener::bind(("127.0.0.1", port))?;
+        let listener = Arc::new(TcpListener::bind(("127.0.0.1", port))?);
+        self.0.update(|state| {
+            state.listeners.push((voter, Arc::clone(&listener)));
+            state.update_listeners(voter);
+        });
         let shared = Arc::clone(&self.0);
         thread::spawn(move || {
-            let mut listener = Some(listener);
             loop {
-                if shared.state().closed.contains(&voter) {
-                    // From now on whoever connects is refused by the kernel.
-                    listener = None;
-                    thread::sleep(PAUSE);
-                    continue;
-                }
-                match &listener {
-                    Some(listener) => shared.accept(listener, voter, target),
-                    // Tried again, should somebody have it for a moment.
-                    None => listener = TcpListener::bind(("127.0.0.1", port)).ok(),
-                }
+                shared.wait_while(|state| state.closed.contains(&voter));
+                shared.accept(&listener, voter, target);
             }
         });
         Ok(())
     }
 
-    /// A new port that leads to `target`, with `delay` in each direction. It serves any protocol.
+    /// Starts a protocol-independent relay to port `target` that adds `delay` in each direction.
+    /// Returns the relay's port.
     ///
     /// # Errors
-    /// No port is free.
+    /// Returns an error if no port is free.
     #[doc(hidden)]
     pub fn delayed_port(target: u16, delay: Duration) -> io::Result<u16> {
         let network = Self::default();
@@ -172,12 +194,14 @@ impl Network {
         Ok(port)
     }
 
-    /// How it is from now on from one voter to another.
+    /// Sets the faults for traffic from voter `from` to voter `to`.
     pub fn set_way(&self, from: NodeId, to: NodeId, way: Way) {
-        self.0.state().ways.insert((from, to), way);
+        self.0.update(|state| {
+            state.ways.insert((from, to), way);
+        });
     }
 
-    /// Separates a voter from `others`.
+    /// Partitions `voter` from `others` in both directions.
     pub fn cut_off(&self, voter: NodeId, others: impl IntoIterator<Item = NodeId>) {
         let cut = Way {
             is_cut: true,
@@ -189,30 +213,37 @@ impl Network {
         }
     }
 
-    /// Frees all ways.
+    /// Removes the faults from all links.
     pub fn heal(&self) {
-        self.0.state().ways.clear();
+        self.0.update(|state| state.ways.clear());
     }
 
-    /// Breaks all connections that a voter has with others; both ends notice.
+    /// Shuts down all relayed connections to and from `voter`. Both ends see the connection close.
     pub fn break_connections(&self, voter: NodeId) {
         let state = self.0.state();
         let connections = state.connections.values();
         let of_voter = connections.filter(|(ends, _)| ends.contains(&voter));
         for stream in of_voter.flat_map(|(_, streams)| streams) {
-            // It may be closed already.
+            // The socket may already be closed.
             let _ = stream.shutdown(Shutdown::Both);
         }
     }
 
-    /// The process of a voter is gone: its port refuses connections, as if there were no relay.
+    /// Makes the relay of `voter` refuse connections, as the voter's own port does after its
+    /// process exits.
     pub fn close(&self, voter: NodeId) {
-        self.0.state().closed.push(voter);
+        self.0.update(|state| {
+            state.closed.push(voter);
+            state.update_listeners(voter);
+        });
     }
 
-    /// The voter is there again, or soon will be.
+    /// Makes the relay of `voter` accept connections again after [`Self::close`].
     pub fn open(&self, voter: NodeId) {
-        self.0.state().closed.retain(|closed| *closed != voter);
+        self.0.update(|state| {
+            state.closed.retain(|closed| *closed != voter);
+            state.update_listeners(voter);
+        });
     }
 }
 
@@ -221,18 +252,23 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a connection, if one comes soon.
+    /// Changes the state and wakes the threads in [`Self::wait_while`].
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.state());
+        self.changed.notify_all();
+    }
+
+    fn wait_while(&self, condition: impl FnMut(&mut State) -> bool) {
+        drop(self.changed.wait_while(self.state(), condition));
+    }
+
+    /// Waits for a connection and relays it on a new thread. Returns early if the port is closed.
     fn accept(self: &Arc<Self>, listener: &TcpListener, voter: NodeId, target: u16) {
-        let mut fds = [PollFd::new(listener, PollFlags::IN)];
-        let timeout = Timespec::try_from(PAUSE).ok();
-        if !matches!(poll(&mut fds, timeout.as_ref()), Ok(1..)) {
-            return;
-        }
         let Ok((stream, _)) = listener.accept() else {
             return;
         };
         let shared = Arc::clone(self);
-        // A connection that fails is closed, which is all that there is to do.
+        // An error closes the connection and needs no further handling.
         thread::spawn(move || shared.connect(stream, voter, target));
     }
 
@@ -286,23 +322,21 @@ impl Shared {
     }
 
     fn wait_while_cut(&self, from: NodeId, to: NodeId) {
-        while self.way(from, to).is_cut {
-            thread::sleep(PAUSE);
-        }
+        self.wait_while(|state| state.ways.get(&(from, to)).is_some_and(|way| way.is_cut));
     }
 
-    /// Waits as long as a thin way takes for `count` bytes. What comes meanwhile stays with the
-    /// sender, as on a real link, and not in buffers of the relay.
+    /// Sleeps for the time that `count` bytes take under the link's bandwidth limit, if any. The
+    /// receive buffer is kept small so that the sender sees backpressure, as on a real link.
     fn take_time(&self, from: NodeId, to: NodeId, count: usize, stream: &TcpStream) {
         let way = self.way(from, to);
         if way.bytes_per_s > 0 {
-            // Without it the way is merely too fast at first.
+            // If this fails, the link only accepts a larger initial burst.
             let _ = set_socket_recv_buffer_size(stream, THIN_BUFFER_BYTES);
             thread::sleep(Duration::from_secs(1) * count as u32 / way.bytes_per_s);
         }
     }
 
-    /// How much later the next packet arrives.
+    /// Returns the delay for the next packet, including the retransmission timeout if it is lost.
     fn delay(&self, from: NodeId, to: NodeId) -> Duration {
         let way = self.way(from, to);
         let number = self.packets.fetch_add(1, Ordering::Relaxed);
@@ -312,8 +346,8 @@ impl Shared {
         }
     }
 
-    /// Passes bytes on until either end closes. As long as nothing is late this thread does it
-    /// alone: each further one would cost a wake-up.
+    /// Forwards bytes in one direction until either end closes. A delivery thread is started only
+    /// once a packet must be delayed, because it costs an extra wake-up per packet.
     fn pass_on(
         self: &Arc<Self>,
         mut from: TcpStream,
@@ -351,13 +385,14 @@ impl Shared {
             late.finish();
         }
         self.wait_while_cut(sender, receiver);
-        // It may be closed already.
+        // The sockets may already be closed.
         let _ = to.shutdown(Shutdown::Both);
         let _ = from.shutdown(Shutdown::Both);
     }
 }
 
-/// Delivers what is late, in order. What is sent meanwhile is on its way as well.
+/// A queue and a thread that deliver delayed packets in order. Several packets can be in flight, so
+/// their delays do not add up.
 struct Late {
     packets: Sender<(Instant, Vec<u8>)>,
     deliverer: JoinHandle<io::Result<()>>,
@@ -368,7 +403,7 @@ impl Late {
         let (packets, received) = channel::<(Instant, Vec<u8>)>();
         let (shared, mut to) = (Arc::clone(shared), to.try_clone()?);
         let deliverer = thread::spawn(move || {
-            // By default a sleep may end 50 us late, as much as a short delay is long.
+            // The default timer slack of 50 us would distort short delays.
             set_current_timer_slack(NonZeroU64::new(1))?;
             for (due, bytes) in received {
                 thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -380,21 +415,21 @@ impl Late {
         Ok(Self { packets, deliverer })
     }
 
-    /// Has bytes arrive after `delay`. False: the other end has closed.
+    /// Queues `bytes` for delivery after `delay`. Returns `false` if the receiver has closed.
     fn pass(&self, bytes: &[u8], delay: Duration) -> bool {
         let packet = (Instant::now() + delay, bytes.to_vec());
         self.packets.send(packet).is_ok()
     }
 
-    /// Waits until all has arrived.
+    /// Waits until all queued packets are delivered or the connection fails.
     fn finish(self) {
         drop(self.packets);
-        // Its error is the end of the connection, which follows anyway.
+        // The caller closes the connection next, so a delivery error does not matter.
         let _ = self.deliverer.join();
     }
 }
 
-/// The id of the voter whose first request this is.
+/// Parses the sender's node id from a request's client id. Returns `None` for other clients.
 fn peer_of(request: &[u8]) -> Option<NodeId> {
     let length = request.get(CLIENT_ID_AT..CLIENT_ID_AT + 2)?;
     let length = usize::from(u16::from_be_bytes([length[0], length[1]]));
@@ -408,7 +443,9 @@ mod tests {
     use super::*;
     use std::net::SocketAddr;
 
-    /// A relay to a listener of ours, which stands for voter 2.
+    const PAUSE: Duration = Duration::from_millis(2);
+
+    /// Starts a relay in front of a test listener that acts as voter 2.
     fn relayed() -> (Network, TcpListener, SocketAddr) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let target = listener.local_addr().unwrap().port();
@@ -494,14 +531,12 @@ mod tests {
 
     #[test]
     fn the_port_of_a_voter_that_is_gone_refuses_connections() {
-        let (network, _listener, address) = relayed();
+        let (network, listener, address) = relayed();
         network.close(2);
-        let is_refused = |_: &u32| {
-            thread::sleep(PAUSE);
-            TcpStream::connect(address).is_err()
-        };
-        assert!((0..1_000).any(|number| is_refused(&number)));
+        assert!(TcpStream::connect(address).is_err());
         network.open(2);
-        assert!((0..1_000).any(|number| !is_refused(&number)));
+        let mut requester = TcpStream::connect(address).unwrap();
+        requester.write_all(b"x").unwrap();
+        listener.accept().expect("the relay forwards again");
     }
 }

@@ -1,5 +1,5 @@
-//! The calls of this node that administer the quorum. Each asks the leader for a task (`tasks.rs`),
-//! and waits until this node has its effect.
+//! The caller's side of administrative calls. Each call sends a task to the leader (`tasks.rs`) and
+//! completes once its effect is visible on this node.
 
 use super::context::{Context, HOLD_MS};
 use super::tasks::{DESCRIBE_PEERS, RAISE_VERSION, REFUSED, SAVE_STATES, UNKNOWN_TASK};
@@ -9,16 +9,17 @@ use crate::peer::Peer;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::propose::{AdminTask, ProposeResponse};
 
-/// The pause before the leader is asked again.
+/// Delay before an administrative request is sent to the leader again.
 const AGAIN_MS: u64 = 100;
 const NO_SNAPSHOT: &str = "the state has no snapshot. Implement StateMachine::snapshot";
 
 enum Stage {
-    /// The leader is asked at this time.
+    /// The administrative request is to be sent to the leader at the given time.
     Due(Instant),
-    /// The id of the request, and when it is given up.
+    /// The administrative request is in flight, with the given request id and deadline.
     Sent(u64, Instant),
-    /// The log has the task's record before this offset, unless the leader changes.
+    /// The leader has executed the administrative request, and its log then ended at the given
+    /// offset. The appended record may be uncommitted, so a leader change can still lose it.
     Appended(Offset),
 }
 
@@ -27,11 +28,13 @@ struct Open {
     called_at: Instant,
     deadline: Instant,
     stage: Stage,
-    /// The leader's last reason for a delay.
-    trouble: Option<String>,
-    /// The requests that were not refused. Each may have left a record in a log.
+    /// The last retriable error message from the leader.
+    last_error: Option<String>,
+    /// The number of times this call was sent to the leader without being rejected. Each such
+    /// attempt may have appended a record.
     unrefused: u32,
-    /// The snapshots that had failed before this call.
+    /// The number of snapshots that had already failed when the call was made. Only later failures
+    /// fail the call.
     earlier_failures: u64,
 }
 
@@ -47,13 +50,13 @@ impl Open {
     }
 }
 
-/// The facts of this node that calls wait for.
+/// The local state that determines whether an administrative call has taken effect.
 pub(super) struct Effects {
     pub active_version: u16,
-    /// A view of the state waits for its snapshot.
+    /// Whether a captured state is still waiting to be written as a snapshot.
     pub is_saving: bool,
-    /// The last offset at which the state has given no view.
-    pub viewless_at: Offset,
+    /// The last offset at which the state machine declined to provide a snapshot.
+    pub no_snapshot_at: Offset,
 }
 
 #[derive(Default)]
@@ -71,20 +74,22 @@ impl Admin {
             called_at: now,
             deadline,
             stage: Stage::Due(now),
-            trouble: None,
+            last_error: None,
             unrefused: 0,
             earlier_failures: cx.replica.snapshot_failures().count,
         });
     }
 
-    /// All tasks go to the next leader. Doing one twice does no harm.
-    pub(super) fn on_view(&mut self, now: Instant) {
+    /// Schedules all pending administrative requests to be resent after a leader change. Executing
+    /// a request twice is harmless.
+    pub(super) fn on_leader_change(&mut self, now: Instant) {
         for open in &mut self.0 {
             open.stage = Stage::Due(now);
         }
     }
 
-    /// The next task for the leader, with the id of its request. Ticks bring the later ones.
+    /// Returns the next administrative request that is due to be sent to the leader, with its
+    /// request id. Retries need no timer, because this method is polled periodically.
     pub(super) fn next_task(&mut self, cx: &mut Context) -> Option<(u64, AdminTask)> {
         let now = cx.now.instant;
         let is_due = |open: &&mut Open| match open.stage {
@@ -130,17 +135,19 @@ impl Admin {
             (Some(result), Call::Peers(caller)) => {
                 caller.finish(Ok(result.peers.iter().map(Peer::of).collect()));
             }
-            (Some(result), _) => (open.stage, open.trouble) = (Stage::Appended(result.end), None),
+            (Some(result), _) => {
+                (open.stage, open.last_error) = (Stage::Appended(result.end), None)
+            }
             (None, _) if response.error_code == REFUSED => {
                 open.fail(response.error_message.unwrap_or_default(), None);
             }
             (None, _) if response.error_code.is_none() => open.fail(UNKNOWN_TASK.to_owned(), None),
-            (None, _) => open.trouble = response.error_message,
+            (None, _) => open.last_error = response.error_message,
         }
         self.0.retain(|open| !open.call.caller().is_done());
     }
 
-    /// Ends the calls whose effects this node has.
+    /// Completes the calls that have taken effect on this node.
     pub(super) fn finish(&mut self, cx: &Context, effects: &Effects) {
         let saved = cx.replica.snapshot().map(|info| info.id.offset);
         for open in &mut self.0 {
@@ -152,14 +159,14 @@ impl Admin {
                     let failures = cx.replica.snapshot_failures();
                     if let Some(saved) = saved.filter(|saved| *saved >= end) {
                         caller.finish(Ok(saved.0.cast_unsigned()));
-                    } else if effects.viewless_at >= end {
+                    } else if effects.no_snapshot_at >= end {
                         caller.finish(Err(Error::Invalid(NO_SNAPSHOT.to_owned())));
                     } else if let Some(reason) = &failures.reason
                         && failures.count > open.earlier_failures
                     {
                         open.fail(reason.clone(), None);
                     } else if effects.is_saving {
-                        // A large state takes its time.
+                        // Saving a large state takes time, so extend the deadline.
                         open.deadline = open.deadline.max(cx.now.instant.plus_ms(HOLD_MS));
                     }
                 }
@@ -169,10 +176,10 @@ impl Admin {
         self.0.retain(|open| !open.call.caller().is_done());
     }
 
-    /// Ends those whose time is over. Returns the next deadline.
+    /// Fails the calls that have timed out, and returns the next deadline.
     pub(super) fn expire(&mut self, now: Instant, cause: &str) -> Option<Instant> {
         for open in self.0.extract_if(.., |open| open.deadline <= now) {
-            open.fail(open.trouble.as_deref().unwrap_or(cause).to_owned(), None);
+            open.fail(open.last_error.as_deref().unwrap_or(cause).to_owned(), None);
         }
         self.0.iter().map(|open| open.deadline).min()
     }
@@ -180,6 +187,14 @@ impl Admin {
     pub(super) fn close(&mut self, stopped: &Error) {
         for open in self.0.drain(..) {
             open.fail(stopped.to_string(), Some(stopped));
+        }
+    }
+
+    /// Asserts that `unrefused` is nonzero for every call that is in flight or appended. Otherwise
+    /// a call whose record is in the log could wrongly return `Error::NotCommitted`.
+    pub(super) fn check_invariants(&self) {
+        for open in &self.0 {
+            assert!(matches!(open.stage, Stage::Due(_)) || open.unrefused > 0);
         }
     }
 }

@@ -1,7 +1,11 @@
-//! Proposals wait here, in the order of their calls, for room in the window and for their version.
-//! They have not left this node, so each refusal is certain.
+//! Admission control for this node's proposals.
+//!
+//! Proposals wait in call order until the flow control window has capacity (`window.rs`) and the
+//! state machine version they need is active. A queued proposal has not left the node, so any
+//! failure here guarantees that it was not committed. Under overload, rejecting a proposal here is
+//! therefore better than letting it time out later with an unknown outcome.
 
-use super::context::{Context, View};
+use super::context::{Context, Leadership};
 use super::pace::Pace;
 use super::proposals::{Open, Proposals};
 use super::reads::Reads;
@@ -11,21 +15,24 @@ use crate::error::Error;
 use quorate_raft::{Instant, Offset};
 use std::collections::VecDeque;
 
-/// A committed proposal that counts for this time shows that `apply` is the limit.
+/// Time that a committed proposal may stay unapplied before `apply` is considered the bottleneck.
 const APPLY_IS_LIMIT_MS: u64 = 200;
-/// This number of nodes may propose as much as this one.
+/// The number of nodes assumed to propose at this node's rate when estimating the apply backlog.
 const SHARING_NODES: u64 = 3;
 const TOO_SLOW: &str = "the state machine applies commands more slowly than they arrive. Propose \
                         less, or make apply faster";
 
-/// A refusal must rest on a log that is at least as new as the call, like a read.
+/// The stage of the check whether the state machine version that a proposal requires is active.
+///
+/// The check works like a linearizable read, so that a node with a stale log does not wrongly
+/// reject the proposal.
 #[derive(Clone, Copy)]
 enum VersionCheck {
-    /// The quorum has the version, or will raise it by itself.
+    /// No check is needed, because the version is active or will be activated automatically.
     Needless,
-    /// It waits for the round of the read with this number.
+    /// Waiting for the leader to confirm the read with this sequence number.
     Round(u64),
-    /// It waits until the applier has this offset.
+    /// Waiting until the log up to this offset has been queued for the state machine.
     Log(Offset),
 }
 
@@ -33,16 +40,20 @@ struct Waiting {
     open: Open,
     needs_version: u16,
     check: VersionCheck,
-    /// Half of its timeout. The rest is for its commit and for `apply`.
+    /// The time from which the proposal is rejected if the state machine is overloaded. It lies
+    /// halfway through the proposal's timeout, which leaves the other half for committing and
+    /// applying.
     gives_up_at: Instant,
 }
 
-/// The facts of a turn by which proposals pass.
-pub(super) struct Progression {
+/// How far this node and the other voters have applied the log. Flow control uses this to decide
+/// whether to accept more proposals.
+pub(super) struct ApplyProgress {
     pub own: Pace,
-    /// The states of a majority have not come further.
+    /// The applied offset of the median voter, if known. A majority of the voters has applied no
+    /// further than this offset.
     pub majority_applied: Option<Offset>,
-    /// The applier has orders up to here.
+    /// The offset up to which batches have been queued for the local state machine.
     pub fed: Offset,
 }
 
@@ -50,11 +61,12 @@ pub(super) struct Progression {
 pub(super) struct Admission {
     waiting: VecDeque<Waiting>,
     pub window: Window,
-    /// When to look at the states again. Their progress wakes no loop.
+    /// When to check again whether queued proposals can proceed. Polling is needed because applying
+    /// a batch does not wake the event loop.
     pub retry_at: Option<Instant>,
-    /// The first proposal waits for the states of other nodes.
+    /// Whether the first queued proposal is waiting for other voters to apply earlier proposals.
     pub awaits_majority: bool,
-    /// The node stops at this time at the latest.
+    /// The shutdown deadline, if the node is stopping.
     pub stops_at: Option<Instant>,
 }
 
@@ -71,7 +83,7 @@ impl Admission {
         versions: &Versions,
         reads: &mut Reads,
     ) {
-        if let Some(error) = open.fence(View::of(cx.raft())) {
+        if let Some(error) = open.fence(Leadership::of(cx.raft())) {
             return open.caller.fail(error);
         }
         let oldest = cx.setup.spec.oldest_version.unwrap_or(1);
@@ -88,11 +100,11 @@ impl Admission {
         });
     }
 
-    /// Passes on or refuses the first proposals, until one must wait.
+    /// Admits or rejects queued proposals in order, stopping at the first that must wait.
     pub(super) fn release(
         &mut self,
         cx: &Context,
-        states: &Progression,
+        states: &ApplyProgress,
         (versions, reads): (&Versions, &Reads),
         proposals: &mut Proposals,
     ) {
@@ -103,7 +115,8 @@ impl Admission {
         let apply_ns = cx.progress.apply_ns();
         let base = window::base(apply_ns);
         while let Some(first) = self.waiting.front_mut() {
-            // A proposal that is sent too late ends as unknown. Other nodes add to the work.
+            // A proposal sent too late would time out with an unknown outcome. Other nodes add to
+            // the backlog too.
             let open = (proposals.len() + self.window.len()) as u64;
             let work_ms = apply_ns.unwrap_or(0).saturating_mul(open) / 1_000_000;
             let deadline = first
@@ -137,15 +150,15 @@ impl Admission {
         }
     }
 
-    /// Ends the proposals that needed a leadership which is over.
-    pub(super) fn on_view(&mut self, view: View) {
+    /// Fails the proposals whose `only_in_epoch` is an epoch that this node no longer leads.
+    pub(super) fn on_leader_change(&mut self, view: Leadership) {
         self.waiting.retain(|Waiting { open, .. }| {
             let fence = open.fence(view);
             fence.map(|error| open.caller.fail(error)).is_none()
         });
     }
 
-    /// Ends those whose time is over. Returns the next deadline.
+    /// Fails the proposals that have timed out, and returns the next deadline.
     pub(super) fn expire(&mut self, now: Instant, error: &Error) -> Option<Instant> {
         self.waiting.retain(|Waiting { open, .. }| {
             if open.deadline <= now {
@@ -158,7 +171,8 @@ impl Admission {
 }
 
 impl Waiting {
-    /// The refusal, once it is certain that the quorum lacked the version at the time of the call.
+    /// Returns a `NeedsVersion` error if the state machine version that this proposal requires was
+    /// not active at the time of the call. Returns `None` until that is certain.
     fn refuse_version(&mut self, versions: &Versions, reads: &Reads, fed: Offset) -> Option<Error> {
         if let VersionCheck::Round(number) = self.check {
             self.check = VersionCheck::Log(reads.end_of(number)?);

@@ -1,4 +1,5 @@
-//! A leader serves FetchState: its newest snapshot and the log after it, for a backup.
+//! Serves FetchState on the leader, which streams the newest snapshot and the following log to a
+//! backup.
 
 use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester};
 use bytes::Bytes;
@@ -10,22 +11,24 @@ use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use std::collections::VecDeque;
 
 const READ_BYTES: usize = 1024 * 1024;
-/// Requests in flight. Each backup has one.
+/// Maximum number of concurrent FetchState requests. Each backup sends one at a time.
 const OPEN_MAX: usize = 4;
-/// The log stays so long after a request.
+/// How long the log is retained for a backup after each of its requests.
 const KEEP_MS: u64 = 10_000;
 
 #[derive(Default)]
 pub(super) struct Backups {
     beginning: VecDeque<(Requester, Round, Instant)>,
-    /// Each with whether it reads the log, and not the snapshot.
+    /// Disk reads in flight. The flag is `true` for a log read and `false` for a snapshot read.
     reading: Vec<(ReadId, Requester, bool)>,
-    /// Responses from memory in this turn. No budget knows them yet.
+    /// The number of responses served from memory in this iteration, which the memory budget does
+    /// not reflect yet.
     served: usize,
     holds: Holds,
 }
 
-/// The offsets that were needed lately, and until when each counts. Both ascend.
+/// The log offsets that running backups still need, each with the time at which its retention
+/// expires. Entries ascend in both offset and time.
 #[derive(Default)]
 struct Holds(VecDeque<(Offset, Instant)>);
 
@@ -43,12 +46,12 @@ impl Holds {
 }
 
 impl Backups {
-    /// The log must stay from here on.
+    /// Returns the lowest offset that a backup still needs, or `i64::MAX` if there is none.
     pub(super) fn needed_from(&self, now: Instant) -> Offset {
         self.holds.lowest(now).unwrap_or(Offset(i64::MAX))
     }
 
-    /// `has_room`: the memory for responses is not used up.
+    /// Handles a FetchState request. `has_room` says whether response memory is available.
     pub(super) fn take(
         &mut self,
         cx: &mut Context,
@@ -58,7 +61,7 @@ impl Backups {
     ) {
         let (now, from) = (cx.now, request.offset);
         let Some(committed) = cx.committed_as_leader() else {
-            return cx.out.send_away(to, FetchState, NOT_LEADER);
+            return cx.out.redirect(to, FetchState, NOT_LEADER);
         };
         let read = match u64::try_from(request.position) {
             _ if !has_room
@@ -112,7 +115,8 @@ impl Backups {
         }
     }
 
-    /// Begins the backups whose rounds are confirmed.
+    /// Answers the first request of each waiting backup, once a majority has confirmed that this
+    /// node is still the leader. If the confirmation times out, the client is told to retry.
     pub(super) fn begin(&mut self, cx: &mut Context) {
         self.served = 0;
         while let Some(&(to, round, deadline)) = self.beginning.front() {
@@ -122,10 +126,16 @@ impl Backups {
                     cx.out.respond(to, plan);
                 }
                 None if deadline > cx.now.instant => return,
-                None => cx.out.send_away(to, FetchState, NO_MAJORITY),
+                None => cx.out.redirect(to, FetchState, NO_MAJORITY),
             }
             self.beginning.pop_front();
         }
+    }
+
+    /// Checks the limit on concurrent requests and the order of the retained offsets.
+    pub(super) fn check_invariants(&self) {
+        assert!(self.beginning.len() + self.reading.len() + self.served <= OPEN_MAX);
+        assert!(self.holds.0.iter().is_sorted_by(|a, b| a.0 < b.0));
     }
 }
 
@@ -168,7 +178,7 @@ mod tests {
         for step in 0..20_u64 {
             let (ms, next) = (step * 3_000, Offset(step.cast_signed() * 100));
             holds.add(at(ms), next);
-            // A faster backup is further.
+            // A second, faster backup is further ahead.
             holds.add(at(ms + 1), Offset(next.0 + 5_000));
             let lowest = holds.lowest(at(ms + 2_999));
             assert!(lowest.is_some_and(|lowest| lowest <= next), "{step}");

@@ -1,4 +1,4 @@
-//! The inputs and outputs of each part of the agent in a turn.
+//! The context and output queues shared by the agent's components.
 
 use crate::order::{Order, Step, WINDOW_BYTES};
 use crate::progress::Progress;
@@ -14,40 +14,42 @@ use quorate_wire::propose::ProposeRequest;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
 use std::sync::atomic::Ordering;
 
-/// The ids of the agent's requests begin here. The node's other requests stay below.
+/// The start of the request id range reserved for the agent. The node's other requests use lower
+/// ids.
 pub(super) const FIRST_ID: u64 = 1 << 62;
-/// A leader holds a request for a majority so long.
+/// How long a leader holds a request while it waits for a majority.
 pub(super) const HOLD_MS: u64 = 2_000;
-/// The pause before something is tried again.
+/// The default delay before a retry.
 pub(super) const RETRY_MS: u64 = 10;
 pub(super) const NOT_LEADER: &str = "the node that was asked does not lead";
 pub(super) const NO_MAJORITY: &str = "the leader reaches no majority of the voters";
 
-/// The limits of the node.
+/// The node's configured limits that the agent must respect.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// `quorate.frame.max.bytes`
+    /// The maximum request frame size (`quorate.frame.max.bytes`).
     pub frame_bytes_max: usize,
-    /// `log.unflushed.max.bytes`
+    /// The amount of unflushed log above which proposals wait (`log.unflushed.max.bytes`).
     pub unflushed_bytes_max: usize,
 }
 
-/// The driver must pass this on after each turn of the agent.
+/// The messages produced in one iteration of the event loop, which the loop must then deliver.
 #[derive(Default)]
 pub struct Outbox {
-    /// To the applier.
+    /// Work items for the state machine's thread, to be executed in sequence.
     pub orders: Vec<Order>,
-    /// To the applier too. They may pass all other orders.
+    /// Non-linearizable reads for the state machine's thread. They may run ahead of its other
+    /// queued work.
     pub local_reads: Vec<Order>,
-    /// To the leader, each with its deadline. Requests of one API keep their order.
+    /// Requests for the leader, with their deadlines. Requests of the same API must stay in order.
     pub forwards: Vec<(Forward, Instant)>,
-    /// To other nodes and to clients.
+    /// Responses to other nodes and to clients.
     pub answers: Vec<Answer>,
     sent: u64,
     ordered_bytes: u64,
 }
 
-/// The connection of a request.
+/// The connection and request to which a response must be sent.
 pub(super) type Requester = (Lane, Origin);
 
 impl Outbox {
@@ -75,21 +77,26 @@ impl Outbox {
         self.respond(to, refusal.expect("only a Produce can lack a response"));
     }
 
-    /// Has the sender look for the leader, and ask again.
-    pub(super) fn send_away(&mut self, to: Requester, api: ApiKey, text: &str) {
+    /// Responds with `NOT_LEADER_OR_FOLLOWER`, which makes the sender find the leader and retry.
+    pub(super) fn redirect(&mut self, to: Requester, api: ApiKey, text: &str) {
         self.refuse(to, api, ErrorCode::NOT_LEADER_OR_FOLLOWER, text);
+    }
+
+    /// Checks that the state machine's thread has finished no more work than it was given.
+    pub(super) fn check_invariants(&self, progress: &Progress) {
+        assert!(progress.done_bytes.load(Ordering::Acquire) <= self.ordered_bytes);
     }
 }
 
-/// The leadership, as the replica knows it.
+/// The current epoch and leader, as seen by the local replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct View {
+pub(super) struct Leadership {
     pub epoch: Epoch,
     pub leader: Option<NodeId>,
     pub leads: bool,
 }
 
-impl View {
+impl Leadership {
     pub(super) fn of(raft: &Raft) -> Self {
         let role = raft.role();
         let leader = raft
@@ -103,13 +110,13 @@ impl View {
     }
 }
 
-/// The facts that no turn changes.
+/// The agent's immutable configuration.
 pub(super) struct Setup {
     pub spec: Spec,
     pub limits: Limits,
-    /// The start id of this process.
+    /// The id that distinguishes this process from earlier starts of the node.
     pub start: u64,
-    /// The producer id in its batches.
+    /// The random producer id that marks this process's proposals in the log.
     pub session: i64,
 }
 
@@ -126,14 +133,15 @@ impl Context<'_> {
         self.replica.raft()
     }
 
-    /// The high watermark, if this node leads and has committed in its epoch.
+    /// Returns the high watermark if this node is the leader and has committed a record in its
+    /// epoch.
     pub(super) fn committed_as_leader(&self) -> Option<Offset> {
         self.raft()
             .high_watermark()
             .filter(|_| self.raft().role() == Role::Leader)
     }
 
-    /// The bytes of orders that the applier has not finished.
+    /// Returns the amount of work queued for the state machine and not yet finished, in bytes.
     pub(super) fn backlog(&self) -> u64 {
         self.out.ordered_bytes - self.progress.done_bytes.load(Ordering::Acquire)
     }
@@ -146,8 +154,12 @@ impl Context<'_> {
         self.replica.unflushed_bytes() <= self.setup.limits.unflushed_bytes_max
     }
 
-    /// The replica behind a request, if this node may serve it as the leader of `epoch`. A process
-    /// that fetches has passed all checks of its cluster, its history and its identity.
+    /// Returns the replica that sent a request, given its node `id` and the `start` id of its
+    /// process.
+    ///
+    /// Fails unless this node is the leader of `epoch`. Also fails unless the sending process
+    /// fetches from this leader, because Fetch is where a process proves that it belongs to this
+    /// cluster and log.
     pub(super) fn sender(
         &self,
         epoch: Epoch,
@@ -167,7 +179,7 @@ impl Context<'_> {
         leads.then_some(()).ok_or(NOT_LEADER)
     }
 
-    /// An empty request of this process to the leader of its epoch.
+    /// Builds an empty Propose request from this process for the current epoch.
     pub(super) fn propose_request(&self) -> ProposeRequest {
         ProposeRequest {
             epoch: self.raft().epoch(),
@@ -177,7 +189,8 @@ impl Context<'_> {
         }
     }
 
-    /// Sends a request to the leader. Without an address, it stays without a response.
+    /// Sends a request to the leader. If its address is unknown, the request is dropped and times
+    /// out.
     pub(super) fn send(&mut self, id: u64, request: impl Into<ApiRequest>, deadline: Instant) {
         let forward = Forward::new(id, self.raft().leader_info(), request.into());
         self.out
@@ -186,7 +199,8 @@ impl Context<'_> {
     }
 }
 
-/// The number of a proposal, from its low bits in a batch and a later number.
+/// Expands the 31-bit `sequence` from a batch header to the proposal's full 64-bit sequence number.
+/// `later` is the full number of the same proposal or a later one, and supplies the high bits.
 pub(super) fn number_of(sequence: i32, later: i64) -> i64 {
     later.wrapping_sub(later.wrapping_sub(sequence.into()) & i64::from(i32::MAX))
 }

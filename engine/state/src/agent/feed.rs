@@ -1,5 +1,9 @@
-//! Feeds the applier with committed batches, as fast as it takes them: from memory, from the
-//! segments, or from a snapshot.
+//! Sends committed batches to the applier, in log order and as fast as it consumes them.
+//!
+//! Batches come from the in-memory tail or from the segments. At startup, or if the needed records
+//! have been trimmed, the applier is told to load a snapshot instead. The feed pauses while the
+//! applier's queue is full, so the backlog of a slow state machine stays in the log rather than in
+//! memory.
 
 use super::context::{Context, RETRY_MS};
 use super::proposals::Proposals;
@@ -14,10 +18,11 @@ use quorate_replica::replica::{CommittedRead, ReadId};
 use std::sync::atomic::Ordering;
 
 const READ_BYTES: usize = 512 * 1024;
-/// The pause after a read that has failed. A repair may take seconds.
+/// Delay before a failed log or snapshot read is retried. Repairing the damaged file may take
+/// seconds.
 const FAILED_MS: u64 = 250;
 
-/// The parts that follow the committed batches.
+/// The components that are notified of each committed batch.
 pub(super) struct Listeners<'a> {
     pub proposals: &'a mut Proposals,
     pub running: &'a mut Running,
@@ -27,19 +32,20 @@ pub(super) struct Listeners<'a> {
 
 #[derive(Default)]
 pub(super) struct Feed {
-    /// The applier has orders for all before this offset. The epoch is that of the last batch.
+    /// The next offset to queue for the state machine, and the epoch of the last batch queued.
     pub next: OffsetAndEpoch,
-    /// The own log is committed up to here.
+    /// The offset up to which the local log is known to be committed.
     pub committed: Offset,
-    /// A high watermark from a response to this agent. It comes sooner than with a Fetch.
-    told: OffsetAndEpoch,
+    /// The highest high watermark that the leader has reported in a Propose response. A follower
+    /// learns of commits sooner this way than through Fetch.
+    leader_commit: OffsetAndEpoch,
     reading: Option<ReadId>,
     read: Option<Bytes>,
     loading: Option<OffsetAndEpoch>,
     pub retry_at: Option<Instant>,
-    /// The snapshot of the start was tried, or there is none.
+    /// Whether the startup snapshot has been loaded, has failed to load or is not needed.
     pub has_begun: bool,
-    /// The last read of the log has failed.
+    /// Whether the last log read failed.
     is_log_unreadable: bool,
 }
 
@@ -55,9 +61,9 @@ impl Feed {
         self.loading.is_some()
     }
 
-    pub(super) fn on_told(&mut self, committed: OffsetAndEpoch) {
-        if committed.offset > self.told.offset {
-            self.told = committed;
+    pub(super) fn on_leader_commit(&mut self, committed: OffsetAndEpoch) {
+        if committed.offset > self.leader_commit.offset {
+            self.leader_commit = committed;
         }
     }
 
@@ -66,6 +72,7 @@ impl Feed {
     }
 
     pub(super) fn on_read(&mut self, now: Instant, batches: Option<Bytes>) {
+        assert!(self.reading.is_some(), "a log read is in flight");
         (self.reading, self.read) = (None, batches.filter(|batches| !batches.is_empty()));
         self.is_log_unreadable = self.read.is_none();
         self.retry_at = self.is_log_unreadable.then(|| now.plus_ms(FAILED_MS));
@@ -82,11 +89,12 @@ impl Feed {
         }
     }
 
-    /// Orders all that is committed, as far as the applier has room.
+    /// Queues committed batches for the state machine until there are no more or the queue is full.
     pub(super) fn advance(&mut self, cx: &mut Context, listeners: &mut Listeners) {
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         if !self.has_begun && !self.is_loading() {
-            // A state with its own files continues in the log, which costs less than a restore.
+            // A state machine with its own storage resumes from the log, which is cheaper than a
+            // restore.
             let next = self.next.offset;
             let continues = next > Offset(0) && next >= cx.raft().log_start_offset();
             self.has_begun = continues || !self.load_snapshot(cx);
@@ -123,9 +131,9 @@ impl Feed {
     pub(super) fn note_commit(&mut self, cx: &Context) {
         let raft = cx.raft();
         let mut known = raft.known_committed().max(raft.log_start_offset());
-        // A log that ends in the leader's epoch is the beginning of the leader's log.
-        if raft.last_epoch() == self.told.epoch {
-            known = known.max(self.told.offset);
+        // A log that ends in the leader's epoch is a prefix of the leader's log.
+        if raft.last_epoch() == self.leader_commit.epoch {
+            known = known.max(self.leader_commit.offset);
         }
         self.committed = self.committed.max(known.min(raft.log_end_offset()));
         cx.progress
@@ -133,8 +141,13 @@ impl Feed {
             .store(self.committed.0.cast_unsigned(), Ordering::Release);
     }
 
-    /// Returns whether there is a snapshot that is ahead of the state.
+    /// Starts loading the newest snapshot into the state machine, if the snapshot ends after the
+    /// batches queued so far. Returns whether a load was started.
     fn load_snapshot(&mut self, cx: &mut Context) -> bool {
+        assert!(
+            self.reading.is_none() && self.read.is_none() && !self.is_loading(),
+            "a snapshot is loaded only while the feed is idle"
+        );
         if let Some(info) = cx
             .replica
             .snapshot()
@@ -150,6 +163,7 @@ impl Feed {
     }
 
     fn order(&mut self, cx: &mut Context, mut batches: Bytes, listeners: &mut Listeners) {
+        assert!(!self.is_loading(), "batches wait for the snapshot load");
         let Listeners {
             proposals,
             running,
@@ -180,6 +194,19 @@ impl Feed {
             if is_check {
                 versions.order_save(cx);
             }
+        }
+    }
+
+    /// Checks that log reads and snapshot loads never overlap, since the state machine could
+    /// otherwise receive records out of order.
+    pub(super) fn check_invariants(&self) {
+        assert!(self.reading.is_none() || self.read.is_none());
+        if let Some(snapshot) = self.loading {
+            assert!(self.reading.is_none() && self.read.is_none());
+            assert!(
+                snapshot.offset > self.next.offset,
+                "a snapshot only moves the state forward"
+            );
         }
     }
 }

@@ -1,13 +1,16 @@
-//! Compares the hashes of this node's saved states with those of the voters.
+//! Detects diverged state machines by comparing snapshot hashes with those of the voters.
 //!
-//! Each difference raises an alarm. A node stops only if all of this holds:
-//! - A majority of the voters, with the same program version, agrees on another hash.
-//! - Each of them has computed it from a state that this node shared, because a loaded snapshot
-//!   repeats the fault of its maker.
-//! - Their bytes are not just those of this node in another order.
-//! - This node writes the same bytes again and again for a second, while it applies nothing.
+//! All nodes snapshot their state at the same offsets and exchange the hashes through the leader.
+//! Any mismatch raises an alarm. A mismatch can also come from nondeterministic serialization, so a
+//! node stops itself only if all of the following hold:
 //!
-//! The alarm ends when a majority agrees again without having loaded a snapshot meanwhile.
+//! - A majority of the voters, running the same application version, agrees on a different hash.
+//! - Each of them computed it from a starting state that this node shared. A node that loaded
+//!   another node's snapshot would only repeat that node's error.
+//! - Their bytes are not merely a reordering of this node's bytes.
+//! - In a self-check, this node pauses applying and writes identical snapshots for a second.
+//!
+//! The alarm clears when a majority agrees again without having loaded a snapshot in between.
 
 use crate::order::hash_of;
 use quorate_raft::{Instant, Offset};
@@ -16,56 +19,70 @@ use quorate_wire::propose::{NodeState, StateHash};
 use std::sync::Arc;
 
 const HASHES_MAX: usize = 16;
-/// A clock with whole seconds changes in this time.
+/// How long a node keeps snapshotting its unchanged state to test that its snapshots are
+/// deterministic. This is long enough to expose a snapshot that contains the time in seconds.
 const SELF_CHECK_MS: u64 = 1_100;
-/// A self-check gives up after this number of failed saves.
+/// The number of snapshots that may fail while a node tests its snapshots for determinism. One more
+/// failure abandons the test.
 const FAILURES_MAX: u32 = 3;
 
-/// The node saves its state repeatedly, before it concludes that it differs.
+/// A test of whether this node's snapshots are deterministic.
+///
+/// A node whose state hash differs from the majority's stops applying batches and snapshots the
+/// same state repeatedly. It shuts down as diverged only if these snapshots are identical.
 struct SelfCheck {
-    /// The offset at which the majority has another hash.
+    /// The offset at which this node's state hash differs from that of a majority of the voters.
     differs_at: Offset,
-    /// The time of the first hash of the resting state, and whether one has followed late enough.
+    /// When the first snapshot of this determinism test was hashed.
     first_at: Option<Instant>,
     is_complete: bool,
-    /// When the save that is under way was ordered.
+    /// When the snapshot in progress was requested.
     ordered_at: Option<Instant>,
     failures: u32,
 }
 
-/// The hash of one voter for one offset.
+/// One voter's state hash at a given offset.
 struct Vote {
     hash: i64,
-    /// It may stop this node.
+    /// Whether the voter's hash is reliable evidence that the local state has diverged. The local
+    /// node shuts down only if a majority of the voters provides such evidence.
     is_witness: bool,
-    /// It may end an alarm.
+    /// Whether the voter computed its state itself since the voters' hashes last agreed, rather
+    /// than loading it from a snapshot. Only such voters count toward clearing a divergence alarm.
     is_independent: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Hashes {
-    /// Their ends ascend strictly.
+    /// This node's recent state hashes, in strictly ascending offset order.
     own: Vec<StateHash>,
-    /// The views that the replica still has.
+    /// Captured states that the replica has not finished writing and hashing.
     awaited: Vec<Arc<StateSave>>,
     loaded: Offset,
-    /// That snapshot has no hash, as that of a backup, which all nodes begin with.
+    /// Whether the loaded snapshot came without a state hash. This is taken to mean that it is a
+    /// restored backup, from which all nodes start.
     is_from_backup: bool,
-    /// The last offset at which a majority had the hash of this node.
+    /// The last offset at which a majority had the same hash as this node.
     pub checked: Offset,
-    /// The last offset at which no doubt was left. It is never beyond `checked`.
+    /// The last offset at which the voters' state hashes ruled out a divergence. This is stricter
+    /// than `checked`, which it never exceeds: for example, no voter may have reported a different
+    /// hash.
     agreed: Offset,
-    /// The last difference, while the alarm lasts.
+    /// The latest offset at which a voter's state hash differed from this node's, or `None` if no
+    /// divergence alarm is active.
     pub differs_at: Option<Offset>,
-    /// The operator has ended the alarm for the differences up to here.
+    /// The offset up to which state hash mismatches raise no alarm, because the operator has
+    /// dismissed them.
     dismissed: Offset,
     self_check: Option<SelfCheck>,
-    /// No difference up to here stops this node.
+    /// The offset up to which a state hash mismatch does not shut this node down, because the node
+    /// could not show that its own snapshots are deterministic.
     excused: Offset,
 }
 
 impl Hashes {
-    /// A state with its own files has loaded them, as others load a snapshot.
+    /// Creates the hash tracker for a state machine that resumes at offset `loaded`. A state
+    /// machine that resumes from its own storage is treated as if it had loaded a snapshot there.
     pub(super) fn new(loaded: Offset) -> Self {
         Self {
             loaded,
@@ -73,7 +90,8 @@ impl Hashes {
         }
     }
 
-    /// The state must rest, so that its saves can be compared.
+    /// Returns whether this node is testing its snapshots for determinism. The test needs an
+    /// unchanging state, so no batches may be applied meanwhile.
     pub(super) fn is_self_checking(&self) -> bool {
         self.self_check.is_some()
     }
@@ -86,7 +104,7 @@ impl Hashes {
         self.awaited.push(view);
     }
 
-    /// A snapshot has replaced the state.
+    /// Resets the hash history after a snapshot has replaced the state.
     pub(super) fn on_loaded(&mut self, end: Offset, hash: Option<StateHash>) {
         (self.loaded, self.is_from_backup) = (end, hash.is_none());
         self.awaited.clear();
@@ -94,17 +112,19 @@ impl Hashes {
         self.self_check = None;
     }
 
-    /// The operator has ended the alarm.
+    /// Clears the divergence alarm at the operator's request.
     pub(super) fn dismiss(&mut self) {
         let last = self.own.last().map(|last| last.end);
         self.dismissed = last.max(self.differs_at.take()).unwrap_or_default();
     }
 
-    /// Takes the hashes of the views that are written. The state has orders up to `fed`. Returns
-    /// whether there is a hash for a new offset.
+    /// Records the hashes of the snapshots that have finished writing. Returns whether a hash for a
+    /// new offset was added.
+    ///
+    /// `fed` is the offset up to which batches have been queued for the state machine.
     pub(super) fn collect(&mut self, now: Instant, fed: Offset) -> bool {
         let mut is_new = false;
-        // The replica drops a view when it is written, has failed, or is replaced.
+        // The replica drops its reference when the snapshot is written, fails or is superseded.
         let is_dropped = |view: &Arc<StateSave>| Arc::strong_count(view) == 1;
         while let Some(place) = self.awaited.iter().position(is_dropped) {
             let view = self.awaited.remove(place);
@@ -118,7 +138,8 @@ impl Hashes {
         is_new
     }
 
-    /// Returns whether it is the first hash for its offset.
+    /// Records the hash of a local snapshot. Returns whether its offset is higher than that of all
+    /// earlier hashes.
     fn add(&mut self, hash: StateHash) -> bool {
         match self.own.last().filter(|last| last.end >= hash.end) {
             Some(last) if (last.end, last.version) == (hash.end, hash.version) && *last != hash => {
@@ -141,7 +162,11 @@ impl Hashes {
         }
     }
 
-    /// A save of the state at the end of its orders has ended.
+    /// Records the outcome of a snapshot taken while this node tests its snapshots for determinism.
+    /// Does nothing if no such test is running.
+    ///
+    /// `has_hash` says whether the snapshot succeeded. The test completes once the successful
+    /// snapshots span `SELF_CHECK_MS`, and is abandoned after too many failures.
     pub(super) fn on_save_at_rest(&mut self, now: Instant, has_hash: bool) {
         let Some(check) = &mut self.self_check else {
             return;
@@ -159,7 +184,11 @@ impl Hashes {
         }
     }
 
-    /// Returns whether the self-check needs another save. The error says why this node must stop.
+    /// Returns whether the caller must take another snapshot for the running test of snapshot
+    /// determinism.
+    ///
+    /// Returns an error once the test has passed. The hash mismatch that triggered the test is then
+    /// a real divergence, and the node must stop.
     pub(super) fn continue_self_check(&mut self, now: Instant) -> Result<bool, String> {
         match &mut self.self_check {
             Some(check) if check.is_complete => Err(format!(
@@ -175,7 +204,8 @@ impl Hashes {
         }
     }
 
-    /// The part of this node's report that is about hashes.
+    /// Returns a status report for the leader that contains only this node's state hashes and the
+    /// offset of its last loaded snapshot.
     pub(super) fn report(&self) -> NodeState {
         NodeState {
             loaded: self.loaded,
@@ -184,7 +214,10 @@ impl Hashes {
         }
     }
 
-    /// Compares with the `states` of some of the `voters`. This node runs the version `program`.
+    /// Compares this node's state hashes with those that the voters reported in `states`, and
+    /// raises or clears the divergence alarm.
+    ///
+    /// `voters` is the size of the voter set, and `program` is the local `StateMachine::VERSION`.
     pub(super) fn compare(&mut self, program: u16, voters: usize, states: &[NodeState]) {
         let (majority, alarm_before) = (voters / 2 + 1, self.differs_at);
         for place in self.own.partition_point(|own| own.end < self.agreed)..self.own.len() {
@@ -230,15 +263,15 @@ impl Hashes {
         self.assert_invariants();
     }
 
-    /// The hash of a voter that can be compared with `own`.
+    /// Returns the voter's hash for the same offset and snapshot version as `own`, if it has one.
     fn vote(&self, own: &StateHash, program: u16, voter: &NodeState) -> Option<Vote> {
         let found = voter.hashes.iter().find(|one| one.end == own.end)?;
         let version = Some(found.version).filter(|version| *version > 0);
         if version.unwrap_or(voter.version) != own.version {
             return None;
         }
-        // A restore can be wrong. It counts after a later agreement, or if this node has restored
-        // the same bytes.
+        // A restored state may itself be wrong. It is trusted only after a later agreement, or if
+        // this node restored the same bytes.
         let has_same_start = voter.loaded == self.loaded;
         let has_same_backup = has_same_start && self.is_from_backup;
         let is_own = voter.loaded < self.checked.max(Offset(1))
@@ -252,7 +285,7 @@ impl Hashes {
         })
     }
 
-    fn assert_invariants(&self) {
+    pub(super) fn assert_invariants(&self) {
         assert!(self.own.len() <= HASHES_MAX);
         assert!(self.own.is_sorted_by(|one, next| one.end < next.end));
         assert!(self.agreed <= self.checked, "an agreement needs a majority");

@@ -1,4 +1,10 @@
-//! A leader serves the Propose requests of other nodes. All of this is forgotten with its epoch.
+//! The leader's handling of Propose requests from other nodes.
+//!
+//! The leader keeps a session for each sending process, with the highest proposal number it has
+//! handled. It skips resent proposals and rejects a request whose predecessor has not arrived, so
+//! each proposal is appended at most once and in order. The response waits until the proposals are
+//! committed and, for reads, until leadership is confirmed. All sessions are discarded when the
+//! epoch ends.
 
 use super::context::{Context, HOLD_MS, NO_MAJORITY, NOT_LEADER, Outbox, Requester, number_of};
 use super::pace::{Pace, STALL_MS};
@@ -11,18 +17,20 @@ use quorate_wire::propose::{NodeState, Numbers, ProposeRequest, ProposeResponse}
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;
 
-/// Rows of refused proposals that a node may leave unacknowledged.
+/// Maximum number of rejected sequence number ranges that the leader remembers per proposing
+/// process. A range is forgotten once that process acknowledges the rejection.
 const REFUSED_MAX: usize = 256;
-/// An election knows nothing of states. A winner whose state is so far behind gives way at once.
+/// How far a newly elected leader's state machine may lag before the node transfers leadership. A
+/// lagging node can win because elections compare only logs, not applied offsets.
 const NEW_LEADER_LAG_MS: u64 = 2_000;
-/// The pause after a hand-over that has not ended this leadership.
+/// Delay before an unsuccessful leadership transfer is retried.
 const HAND_OVER_AGAIN_MS: u64 = 3_000;
 
-/// The proposals of one process.
+/// The leader's deduplication state for the proposals of one process.
 #[derive(Default)]
 struct Session {
     handled: i64,
-    /// The end of the last one in the log.
+    /// The end offset of the last proposal that was appended for this sender.
     end: Offset,
     refused: Vec<Numbers>,
 }
@@ -44,7 +52,10 @@ pub(super) struct Leading {
 }
 
 impl Leading {
-    /// `own` is the state of this node, if the request has one.
+    /// Handles a Propose request from another node.
+    ///
+    /// If the request reports the sender's version and state hashes, `own` must hold the same data
+    /// for this leader, to be included in the response.
     pub(super) fn take(
         &mut self,
         cx: &mut Context,
@@ -54,27 +65,29 @@ impl Leading {
     ) {
         let sender = match cx.sender(request.epoch, request.node_id, request.start) {
             Ok(sender) => sender,
-            Err(text) => return cx.out.send_away(to, ApiKey::Propose, text),
+            Err(text) => return cx.out.redirect(to, ApiKey::Propose, text),
         };
         let is_voter = cx.raft().voters().contains(sender);
-        self.roster.hear(cx.now.instant, &mut request, is_voter);
+        self.roster
+            .record_report(cx.now.instant, &mut request, is_voter);
         let states = own.map_or(Vec::new(), |own| self.roster.states_of_voters(cx, own));
-        // Before the appends, so that their acknowledgements count for it.
+        // Start the round before appending, so that the acknowledgements of the appends also
+        // confirm it.
         let round = request
             .has_reads
             .then(|| cx.replica.begin_round(cx.now))
             .flatten();
         let session = self.sessions.entry((sender.id, request.start)).or_default();
-        let trouble = session.append(cx, &request).err();
+        let last_error = session.append(cx, &request).err();
         let mut response = ProposeResponse {
             handled: session.handled,
             refused: session.refused.clone(),
             states,
             ..Default::default()
         };
-        if trouble.is_some() {
+        if last_error.is_some() {
             (response.error_code, response.error_message) =
-                (ErrorCode::NOT_ENOUGH_REPLICAS, trouble);
+                (ErrorCode::NOT_ENOUGH_REPLICAS, last_error);
             return cx.out.respond(to, response);
         }
         self.waiting.push_back(Waiting {
@@ -86,7 +99,8 @@ impl Leading {
         });
     }
 
-    /// Hands over to the voter whose state is furthest, if the `own` state is far behind.
+    /// Transfers leadership to the voter that has applied the most, if the local state machine lags
+    /// too far.
     pub(super) fn maybe_hand_over(&mut self, cx: &mut Context, own: Pace) {
         let now = cx.now.instant;
         let has_served = cx
@@ -102,7 +116,8 @@ impl Leading {
         }
         let best = self.roster.successors(now).max().map(|(_, id)| id);
         let successor = match cx.progress.is_in_request.load(Ordering::Acquire) && has_served {
-            // A request that blocks one state may block the next. So it gets only one other chance.
+            // A request that blocks this state machine may block the next leader's too. Transfer
+            // only while a majority is unaffected.
             true => best
                 .filter(|_| self.roster.successors(now).count() >= cx.raft().voters().majority()),
             false => best.or_else(|| {
@@ -120,7 +135,9 @@ impl Leading {
         }
     }
 
-    /// Responds to the requests that are committed and confirmed, or late.
+    /// Answers each waiting Propose request whose proposals have committed. A request with reads
+    /// also waits until a majority has confirmed this node's leadership. Requests past their
+    /// deadline get a timeout error.
     pub(super) fn respond(&mut self, cx: &mut Context, majority_applied: Option<Offset>) {
         let committed = cx.committed_as_leader();
         self.waiting.retain_mut(|one| {
@@ -143,13 +160,27 @@ impl Leading {
 
     pub(super) fn end(&mut self, out: &mut Outbox) {
         for one in std::mem::take(self).waiting {
-            out.send_away(one.to, ApiKey::Propose, NOT_LEADER);
+            out.redirect(one.to, ApiKey::Propose, NOT_LEADER);
+        }
+    }
+
+    /// Checks that only a leader holds deduplication state or waiting requests, and that the ranges
+    /// of rejected sequence numbers are well-formed.
+    pub(super) fn check_invariants(&self, leads: bool) {
+        assert!(leads || self.sessions.is_empty() && self.waiting.is_empty());
+        for session in self.sessions.values() {
+            assert!(session.refused.len() <= REFUSED_MAX);
+            assert!(session.refused.is_sorted_by(|a, b| a.last < b.first));
+            for range in &session.refused {
+                assert!(range.first <= range.last && range.last <= session.handled);
+            }
         }
     }
 }
 
 impl Session {
-    /// Appends the batches that are new. The error says why the rest must be sent again.
+    /// Appends the proposals in `request` to the log, skipping duplicates. On error, the sender
+    /// must resend the remaining proposals, and the message says why.
     fn append(&mut self, cx: &mut Context, request: &ProposeRequest) -> Result<(), String> {
         self.refused.retain(|row| row.last > request.known);
         if request.after > self.handled {

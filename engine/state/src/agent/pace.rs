@@ -1,4 +1,4 @@
-//! How well the state of this node keeps up with the log.
+//! Measures how far the local state machine lags behind the committed log.
 
 use super::context::Context;
 use quorate_raft::{Instant, Offset};
@@ -6,35 +6,39 @@ use quorate_replica::replica::Fault;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
-/// A state that finishes nothing for this time stands still.
+/// Time without progress after which a busy state machine counts as stalled.
 pub(super) const STALL_MS: u64 = 10_000;
-/// Later commits are noted when older ones are applied, so they look younger than they are.
+/// Maximum number of high watermark samples kept for measuring the state machine's lag. Sampling
+/// pauses at this limit, so the lag may then be underestimated.
 const COMMITS_MAX: usize = 256;
 
-/// The progress of one node's state, as its leader hears it.
+/// A node's apply progress, as reported to the leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pace {
     pub applied: Offset,
-    /// The time for which its oldest work has waited.
+    /// How long the node's oldest unapplied work has been waiting.
     pub lag_ms: u64,
-    /// It has caught up since its start, and does not stand still. Only such states slow the
-    /// proposals of other nodes.
+    /// Whether the node's state machine is running normally: it has caught up since startup, is not
+    /// stalled and is not loading a snapshot. Flow control on other nodes ignores this node
+    /// otherwise.
     pub keeps_pace: bool,
 }
 
 #[derive(Default)]
-pub(super) struct Speedometer {
-    /// High watermarks that the state has not reached, each with the time of its discovery.
+pub(super) struct LagMonitor {
+    /// High watermarks that are not applied yet, each with the time it was sampled.
     commits: VecDeque<(Offset, Instant)>,
-    /// The work that the state had done, and since when it has finished no more.
+    /// The bytes of work that the state machine has finished, and since when that count has been
+    /// unchanged. Used to detect a stall. `None` while the state machine is idle or loading a
+    /// snapshot.
     busy: Option<(u64, Instant)>,
     warned_at: Instant,
     is_stalled: bool,
     is_loading: bool,
 }
 
-impl Speedometer {
-    /// Takes a look at the state.
+impl LagMonitor {
+    /// Samples the apply progress, and logs a warning if the state machine is stalled.
     pub(super) fn measure(&mut self, cx: &Context, committed: Offset, is_loading: bool) {
         let (now, applied) = (cx.now.instant, cx.progress.applied());
         self.is_loading = is_loading;
@@ -68,7 +72,7 @@ impl Speedometer {
         since.map_or(0, |since| cx.now.instant.ms_since(since))
     }
 
-    /// Why the state is out of date, if it is far behind.
+    /// Returns the fault to report if the state machine is stalled or far behind.
     pub(super) fn fault(&self, cx: &Context) -> Option<Fault> {
         match self.is_stalled {
             true => Some(Fault::StateStalled),
@@ -85,5 +89,12 @@ impl Speedometer {
             lag_ms: behind_ms.max(self.busy_ms(cx)),
             keeps_pace: cx.progress.has_caught_up() && !self.is_stalled && !self.is_loading,
         }
+    }
+
+    /// Checks that the high watermark samples are bounded, ascending and at most `committed`.
+    pub(super) fn check_invariants(&self, committed: Offset) {
+        assert!(self.commits.len() <= COMMITS_MAX);
+        assert!(self.commits.iter().is_sorted_by(|a, b| a.0 < b.0));
+        assert!(self.commits.back().is_none_or(|(end, _)| *end <= committed));
     }
 }

@@ -1,13 +1,15 @@
-//! The open proposals of this node, each applied at most once.
+//! Tracks this node's pending proposals, and ensures that each is applied at most once.
 //!
-//! Proposals have rising numbers. They are sent to the leader of one epoch, which appends each
-//! number once, in their order, and only in that epoch (`leading.rs`). So the first committed batch
-//! of a later epoch proves that the missing ones are lost. Only then are they sent again.
+//! Proposals get increasing sequence numbers and are sent to the leader of a specific epoch. That
+//! leader appends each number once, in order, and only in that epoch (`leading.rs`). The first
+//! committed batch of a later epoch therefore proves that any proposals not yet seen are lost. Only
+//! then are they sent to the new leader.
 //!
-//! The numbers keep the order `handled <= in_flight <= last` and `sent <= last`. A proposal above
-//! `sent` is in no log, so only such a one may end as not committed without a proof.
+//! The counters satisfy `handled <= in_flight <= last` and `sent <= last`. A proposal above `sent`
+//! cannot commit without being sent again, so it can safely fail as not committed. For any other
+//! proposal, a timeout means an unknown outcome.
 
-use super::context::{Context, View, number_of};
+use super::context::{Context, Leadership, number_of};
 use crate::error::Error;
 use crate::pending::Caller;
 use quorate_format::{BatchHeader, mark_proposed};
@@ -17,7 +19,8 @@ use quorate_wire::propose::{ProposeRequest, ProposeResponse};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The bytes that one turn appends, and that one request has. A larger batch goes alone.
+/// The approximate number of proposal bytes that one request carries or one loop iteration appends.
+/// Batches are never split, so the actual number can be higher.
 pub(super) const STEP_BYTES: usize = 1024 * 1024;
 const QUOTA: &str = "the log of the leader has reached log.max.bytes. Raise it on all voters, \
                      unless the next snapshot makes room";
@@ -26,14 +29,14 @@ pub(super) struct Open {
     pub batch: Vec<u8>,
     pub only_in_epoch: Option<u32>,
     pub deadline: Instant,
-    /// When it got its number.
+    /// When the proposal passed admission control and received its sequence number.
     pub admitted_at: Instant,
     pub caller: Arc<dyn Caller>,
 }
 
 impl Open {
-    /// Why it cannot be appended any more.
-    pub(super) fn fence(&self, view: View) -> Option<Error> {
+    /// Returns an error if the proposal is restricted to an epoch that this node does not lead.
+    pub(super) fn fence(&self, view: Leadership) -> Option<Error> {
         let epoch = self
             .only_in_epoch
             .filter(|epoch| !view.leads || *epoch != view.epoch.0.cast_unsigned())?;
@@ -45,22 +48,26 @@ impl Open {
 
 #[derive(Default)]
 pub(super) struct Proposals {
-    /// By their numbers, until they are committed.
+    /// The uncommitted proposals with their sequence numbers, in ascending order.
     open: VecDeque<(i64, Open)>,
     last: i64,
-    /// The last one that the log has committed.
+    /// The sequence number of the last committed proposal.
     committed: i64,
-    /// The proposals up to `sent` may be in the log of this epoch.
+    /// The epoch of the leader to which this node has sent its proposals. They can be appended only
+    /// in that epoch.
     epoch: Epoch,
     sent: i64,
-    /// Its leader has handled those up to `handled`. Those up to `in_flight` are on their way.
+    /// The highest sequence number that the leader has appended or rejected.
     handled: i64,
+    /// The highest sequence number that is in flight to the leader or already acknowledged. Sending
+    /// continues with the next number. After a failed request, this is reset to the last
+    /// acknowledged number so that the rest is resent.
     in_flight: i64,
 }
 
 impl Proposals {
     pub(super) fn take(&mut self, cx: &Context, mut open: Open) {
-        if let Some(error) = open.fence(View::of(cx.raft())) {
+        if let Some(error) = open.fence(Leadership::of(cx.raft())) {
             return open.caller.fail(error);
         }
         self.last += 1;
@@ -77,10 +84,13 @@ impl Proposals {
         self.open.len()
     }
 
+    /// Asserts the invariants that can be checked in constant time. This runs in every loop
+    /// iteration, even in release builds.
     pub(super) fn assert_invariants(&self) {
         assert!(0 <= self.handled && self.handled <= self.in_flight);
         assert!(self.in_flight <= self.last && self.sent <= self.last);
-        // `sent` falls to 0 when a later epoch has settled all that was sent.
+        // `sent` is reset to 0 once a later epoch has decided the outcome of everything that was
+        // sent.
         assert!(self.sent == 0 || self.in_flight <= self.sent);
         if let (Some((first, _)), Some((last, _))) = (self.open.front(), self.open.back()) {
             let span = usize::try_from(last - first + 1).unwrap_or(0);
@@ -91,7 +101,8 @@ impl Proposals {
         }
     }
 
-    /// Ends each proposal for which `error` has one. It gets the number, and whether it was sent.
+    /// Fails each proposal for which `error` returns an error. The callback receives the sequence
+    /// number, whether the proposal was sent, and the proposal.
     fn end(&mut self, mut error: impl FnMut(i64, bool, &Open) -> Option<Error>) {
         self.open.retain(|(number, open)| {
             error(*number, *number <= self.sent, open)
@@ -100,20 +111,24 @@ impl Proposals {
         });
     }
 
-    /// Ends the unsent proposals that needed a leadership which is over.
-    pub(super) fn on_view(&mut self, view: View) {
+    /// Handles a leader change, failing unsent proposals whose `only_in_epoch` can no longer be
+    /// met.
+    pub(super) fn on_leader_change(&mut self, view: Leadership) {
         self.end(|_, is_sent, open| open.fence(view).filter(|_| !is_sent));
         if !view.leads {
             self.send_again();
         }
     }
 
-    /// The requests in flight may be lost.
+    /// Marks all unacknowledged proposals for resending, because their requests may be lost.
     pub(super) fn send_again(&mut self) {
         self.in_flight = self.handled;
     }
 
-    /// Whether proposals wait for the leader of `epoch`.
+    /// Returns whether there are proposals to send to the leader of `epoch`.
+    ///
+    /// Returns `false` while a proposal sent in an earlier epoch may still commit. Once none is
+    /// left, this resets the send counters for `epoch`.
     pub(super) fn has_unsent(&mut self, epoch: Epoch) -> bool {
         if self.epoch != epoch {
             if self
@@ -135,8 +150,15 @@ impl Proposals {
             .partition_point(|(number, _)| *number <= self.in_flight)
     }
 
-    /// Appends the next proposals as the leader. The error says why the others must wait.
+    /// Appends the leader's own pending proposals to its log, up to about `STEP_BYTES`.
+    ///
+    /// A proposal that exceeds the quota fails and is dropped, and appending continues. Any other
+    /// error is returned, and leaves the remaining proposals queued.
     pub(super) fn append(&mut self, cx: &mut Context) -> Result<(), ProduceError> {
+        assert!(
+            self.epoch == cx.raft().epoch(),
+            "proposals of earlier epochs are resolved before appending"
+        );
         let (mut next, mut bytes) = (self.first_unsent(), 0);
         while let Some((number, open)) = self.open.get(next).filter(|_| bytes < STEP_BYTES) {
             let header = BatchHeader::parse(&open.batch).expect("this node has built it");
@@ -159,8 +181,13 @@ impl Proposals {
         Ok(())
     }
 
-    /// Puts the next proposals into a request to the leader.
+    /// Adds the next unsent proposals to a request for the leader.
     pub(super) fn fill(&mut self, request: &mut ProposeRequest, bytes_max: usize) {
+        assert!(
+            self.epoch == request.epoch,
+            "proposals of earlier epochs are resolved before sending"
+        );
+        assert!(self.in_flight < self.last, "there is a proposal to send");
         (request.known, request.after) = (self.handled, self.in_flight);
         let mut batches = Vec::new();
         for (number, open) in self.open.range(self.first_unsent()..) {
@@ -174,7 +201,7 @@ impl Proposals {
         (request.last, request.batches) = (self.in_flight, Some(batches.into()));
     }
 
-    /// The leader of `epoch` has responded.
+    /// Processes the acknowledgements and rejections in a response from the leader of `epoch`.
     pub(super) fn on_response(&mut self, epoch: Epoch, response: &ProposeResponse) {
         if epoch != self.epoch {
             return;
@@ -192,10 +219,11 @@ impl Proposals {
         }
     }
 
-    /// Takes the next committed batch. Returns its proposal, if that is open here.
+    /// Processes the next committed batch, and returns the matching local proposal if it is still
+    /// pending.
     pub(super) fn on_committed(&mut self, cx: &Context, header: &BatchHeader) -> Option<Open> {
         if header.epoch > self.epoch && std::mem::take(&mut self.sent) > 0 {
-            self.on_view(View::of(cx.raft()));
+            self.on_leader_change(Leadership::of(cx.raft()));
         }
         if (header.producer_id, header.producer_epoch) != (cx.setup.session, -1) {
             return None;
@@ -214,7 +242,8 @@ impl Proposals {
         Some(open)
     }
 
-    /// The state skips the batches up to the end of a snapshot in `epoch`.
+    /// Fails the sent proposals that may be contained in a newly loaded snapshot, with
+    /// `Error::Unknown`. `epoch` is the snapshot's last epoch.
     pub(super) fn on_snapshot(&mut self, epoch: Epoch) {
         let text = "this node has loaded a snapshot, which may hold the proposal";
         if epoch >= self.epoch {
@@ -222,7 +251,7 @@ impl Proposals {
         }
     }
 
-    /// Ends those whose time is over. Returns the next deadline.
+    /// Fails the proposals that have timed out, and returns the next deadline.
     pub(super) fn expire(&mut self, now: Instant, cause: &str) -> Option<Instant> {
         self.end(|_, is_sent, open| {
             let error = if is_sent {
@@ -243,5 +272,14 @@ impl Proposals {
                 stopped.clone()
             })
         });
+    }
+
+    /// Checks the counters, and that pending proposals are in order and follow all committed ones.
+    pub(super) fn check_invariants(&self) {
+        self.assert_invariants();
+        assert!(self.committed <= self.last);
+        assert!(self.open.iter().is_sorted_by(|a, b| a.0 < b.0));
+        let first = self.open.front().map(|(number, _)| *number);
+        assert!(first.is_none_or(|first| first > self.committed));
     }
 }

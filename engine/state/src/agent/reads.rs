@@ -1,10 +1,11 @@
-//! The reads of this node, and the calls that wait for the applier.
+//! Implements linearizable reads, and tracks the calls that are queued at the applier.
 //!
-//! A linearizable read waits for a round of the leader that began after the call. The round gives a
-//! high watermark, and the read runs when the state has reached that.
+//! As in Raft's ReadIndex, a read waits for a leadership confirmation round that began after the
+//! call. The round yields a high watermark, and the read runs once the state has reached it. One
+//! round covers all reads that are waiting when it starts.
 //!
-//! Reads have rising numbers, and `confirmed <= asked <= last`. Only those above `confirmed` wait
-//! for a round.
+//! Reads have increasing sequence numbers, and `confirmed <= asked <= last`. Only the reads above
+//! `confirmed` are waiting for a round.
 
 use super::context::Context;
 use crate::error::Error;
@@ -22,24 +23,29 @@ pub(super) struct Read {
 
 #[derive(Default)]
 pub(super) struct Reads {
-    /// By their numbers.
+    /// Reads waiting for leadership confirmation, with their sequence numbers in ascending order.
     unconfirmed: VecDeque<(u64, Read)>,
     last: u64,
-    /// The reads up to these numbers have a round, and a confirmed one.
+    /// The sequence number of the last read for which a read index has been requested from the
+    /// leader.
     asked: u64,
     confirmed: u64,
-    /// The highest high watermark of all confirmed rounds.
+    /// The highest read index (leader-confirmed high watermark) received so far.
     confirmed_end: Offset,
-    /// The rounds of this leader, each with its last read.
+    /// This leader's pending checks that a majority still follows it, each with the sequence number
+    /// of the last read that waits for the check.
     rounds: VecDeque<(Round, u64)>,
-    /// With the offsets that they wait for.
+    /// Reads that wait for the state machine to catch up, each with the offset that must be applied
+    /// first.
     behind: VecDeque<(Offset, Read)>,
-    /// The high watermark of the first round.
+    /// The first read index (leader-confirmed high watermark) received after startup. The node has
+    /// caught up once it reaches this offset.
     pub first_end: Option<Offset>,
 }
 
 impl Reads {
-    /// Returns the number of the read. Without a read, only the round is asked for.
+    /// Queues a linearizable read and returns its sequence number. Passing `None` requests a read
+    /// index from the leader without running a read.
     pub(super) fn take(&mut self, read: Option<Read>) -> u64 {
         self.last += 1;
         self.unconfirmed.extend(read.map(|read| (self.last, read)));
@@ -50,11 +56,15 @@ impl Reads {
         self.unconfirmed.is_empty() && self.behind.is_empty()
     }
 
-    /// An offset that the read with this number may wait for, once its round is confirmed.
+    /// Returns the offset that must be applied before the read with sequence number `number` may
+    /// run, or `None` if the leader has not provided that offset yet.
     pub(super) fn end_of(&self, number: u64) -> Option<Offset> {
+        assert!(number <= self.last, "the read has been queued");
         (number <= self.confirmed).then_some(self.confirmed_end)
     }
 
+    /// Asserts the invariants that can be checked in constant time. This runs in every loop
+    /// iteration, even in release builds.
     pub(super) fn assert_invariants(&self) {
         assert!(self.confirmed <= self.asked && self.asked <= self.last);
         let first = self.unconfirmed.front().map(|(number, _)| *number);
@@ -68,13 +78,15 @@ impl Reads {
         assert!(newest.is_none_or(|end| end <= self.confirmed_end));
     }
 
-    /// The rounds in flight may be lost.
+    /// Makes all reads that still lack a read index request it again, because the requests in
+    /// flight may be lost.
     pub(super) fn ask_again(&mut self) {
         self.asked = self.confirmed;
         self.rounds.clear();
     }
 
-    /// The last read of a round that must begin now.
+    /// Returns the sequence number of the newest read if any read has yet to request a read index.
+    /// The caller must then make that request, because the reads are now marked as requested.
     pub(super) fn ask(&mut self) -> Option<u64> {
         (std::mem::replace(&mut self.asked, self.last) < self.last).then_some(self.last)
     }
@@ -103,14 +115,14 @@ impl Reads {
         }
     }
 
-    /// The next read that may run when the state has reached `end`.
+    /// Removes and returns the next waiting read, if its read index is at most `end`.
     pub(super) fn next_ready(&mut self, end: Offset) -> Option<Read> {
         self.behind
             .pop_front_if(|(needed, _)| *needed <= end)
             .map(|(_, read)| read)
     }
 
-    /// Ends those whose time is over. Returns the next deadline.
+    /// Fails the reads that have timed out, and returns the next deadline.
     pub(super) fn expire(&mut self, now: Instant, error: &Error) -> Option<Instant> {
         while let Some((_, read)) = self.behind.pop_front_if(|(_, read)| read.deadline <= now) {
             read.caller.fail(error.clone());
@@ -124,9 +136,24 @@ impl Reads {
         let first = self.behind.front().map(|(_, read)| read.deadline);
         first.or(self.unconfirmed.front().map(|(_, read)| read.deadline))
     }
+
+    /// Checks the counters and queue order, and that only a leader has leadership checks pending.
+    pub(super) fn check_invariants(&self, leads: bool) {
+        self.assert_invariants();
+        assert!(leads || self.rounds.is_empty());
+        assert!(self.rounds.iter().is_sorted_by(|a, b| a.1 < b.1));
+        assert!(self.unconfirmed.iter().is_sorted_by(|a, b| a.0 < b.0));
+        assert!(
+            self.behind
+                .iter()
+                .all(|(end, _)| *end <= self.confirmed_end)
+        );
+        assert_eq!(self.first_end.is_some(), self.confirmed > 0);
+    }
 }
 
-/// The calls that the applier has. They time out although it is busy.
+/// Calls that are queued for the state machine's thread, tracked so that they can time out while
+/// that thread is busy.
 #[derive(Default)]
 pub(super) struct Running(VecDeque<(Instant, bool, Arc<dyn Caller>)>);
 
@@ -140,7 +167,7 @@ impl Running {
         self.0.push_back((read.deadline, false, read.caller));
     }
 
-    /// A read of any age need not wait for the batches that the applier has.
+    /// Queues a non-linearizable read for the state machine, ahead of any queued batches.
     pub(super) fn start_local_read(&mut self, cx: &mut Context, read: Read) {
         cx.out.local_reads.push(Order(Step::Read(read.query)));
         self.0.push_back((read.deadline, false, read.caller));
@@ -158,7 +185,7 @@ impl Running {
         {}
     }
 
-    /// Ends those whose time is over. Returns the next deadline.
+    /// Fails the calls that have timed out, and returns the next deadline.
     pub(super) fn expire(
         &mut self,
         now: Instant,

@@ -1,6 +1,10 @@
-//! Requests to the leader's state: those of this node, and those that it serves as the leader.
+//! Implements `ask_leader`, on both the calling node and the leader.
+//!
+//! The leader passes a request to its state machine once a majority has confirmed its leadership
+//! and the state has reached the high watermark. The caller retries until its deadline, also across
+//! leader changes.
 
-use super::context::{Context, NOT_LEADER, Outbox, RETRY_MS, Requester, View};
+use super::context::{Context, Leadership, NOT_LEADER, Outbox, RETRY_MS, Requester};
 use crate::error::Error;
 use crate::order::Step;
 use crate::pending::Promise;
@@ -12,13 +16,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
-/// The request itself is at fault. After any other code, nodes of all releases send it again.
+/// The error code for a request that must not be retried. Nodes of all releases retry after any
+/// other code.
 const FAILED: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
-/// The requests that a node has in flight, and that a leader holds.
+/// Maximum number of `ask_leader` requests that a node has in flight.
 const SENT_MAX: usize = 256;
 const SERVED_MAX: usize = 4096;
 
-pub(super) struct Own {
+pub(super) struct LocalRequest {
     pub request: Bytes,
     pub deadline: Instant,
     pub caller: Arc<Promise<Vec<u8>>>,
@@ -28,27 +33,28 @@ struct Served {
     id: u64,
     request: Bytes,
     round: Round,
-    /// The high watermark at its confirmation.
+    /// The high watermark at the time leadership was confirmed for this request.
     end: Option<Offset>,
 }
 
 #[derive(Default)]
 pub(super) struct Requests {
-    unsent: VecDeque<Own>,
-    sent: BTreeMap<u64, Own>,
+    unsent: VecDeque<LocalRequest>,
+    sent: BTreeMap<u64, LocalRequest>,
     pub retry_at: Option<Instant>,
-    /// At the leader, until the applier gets them.
+    /// The `ask_leader` requests that this leader has accepted but not yet passed to its state
+    /// machine.
     served: VecDeque<Served>,
-    /// The other nodes that wait for responses.
+    /// The remote requesters that are waiting for a response, by request id.
     senders: BTreeMap<u64, Requester>,
 }
 
 impl Requests {
-    pub(super) fn take_own(&mut self, own: Own) {
+    pub(super) fn take_own(&mut self, own: LocalRequest) {
         self.unsent.push_back(own);
     }
 
-    /// Whether no call of this node is open.
+    /// Returns whether no local `ask_leader` call is pending.
     pub(super) fn is_empty(&self) -> bool {
         self.unsent.is_empty() && self.sent.is_empty()
     }
@@ -62,7 +68,7 @@ impl Requests {
             Ok(()) if self.served.len() < SERVED_MAX => {
                 let id = cx.out.next_id();
                 self.senders.insert(id, to);
-                // A copy keeps no buffer of the connection.
+                // Copy the request, so that it does not keep the receive buffer alive.
                 self.hold(
                     cx,
                     id,
@@ -71,12 +77,16 @@ impl Requests {
             }
             Ok(()) => cx
                 .out
-                .send_away(to, ApiKey::AskState, "the leader's state is behind"),
-            Err(text) => cx.out.send_away(to, ApiKey::AskState, text),
+                .redirect(to, ApiKey::AskState, "the leader's state is behind"),
+            Err(text) => cx.out.redirect(to, ApiKey::AskState, text),
         }
     }
 
     fn hold(&mut self, cx: &mut Context, id: u64, request: Bytes) {
+        assert!(
+            self.served.len() < SERVED_MAX,
+            "the caller checks the queue limit"
+        );
         let round = cx.replica.begin_round(cx.now).expect("this node leads");
         self.served.push_back(Served {
             id,
@@ -86,7 +96,7 @@ impl Requests {
         });
     }
 
-    pub(super) fn send(&mut self, cx: &mut Context, view: View) {
+    pub(super) fn send(&mut self, cx: &mut Context, view: Leadership) {
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         let may_send = view.leader.is_some() && self.retry_at.is_none();
         while may_send
@@ -110,7 +120,11 @@ impl Requests {
         }
     }
 
-    /// Passes the confirmed requests to a state that leads, and has orders up to `fed`.
+    /// Passes waiting `ask_leader` requests to the leader's state machine.
+    ///
+    /// A request first waits for a majority to confirm this node's leadership. It then waits until
+    /// `fed`, the end of the batches queued for the state machine, reaches the high watermark of
+    /// that moment.
     pub(super) fn serve(&mut self, cx: &mut Context, fed: Offset) {
         let confirmed = self.served.partition_point(|one| one.end.is_some());
         for one in self
@@ -120,7 +134,7 @@ impl Requests {
         {
             one.end = cx.committed_as_leader();
         }
-        // Batches may fill the window, so these have as much again.
+        // Allow twice the usual queue size, so that batches cannot starve requests.
         while cx.backlog() < 2 * crate::order::WINDOW_BYTES
             && let Some(one) = self
                 .served
@@ -130,7 +144,7 @@ impl Requests {
         }
     }
 
-    /// The state of this node has responded, or has panicked.
+    /// Delivers the result of the local state machine's `on_request` to the requester.
     pub(super) fn on_served(&mut self, cx: &mut Context, id: u64, served: Result<Vec<u8>, String>) {
         let served = served.and_then(|bytes| match bytes.len() {
             ..=RESPONSE_BYTES_MAX => Ok(bytes),
@@ -178,19 +192,19 @@ impl Requests {
         }
     }
 
-    /// The leader has changed, so all requests go to the next one.
-    pub(super) fn on_view(&mut self, out: &mut Outbox) {
+    /// Handles a leader change by redirecting remote requests and requeuing local ones.
+    pub(super) fn on_leader_change(&mut self, out: &mut Outbox) {
         self.served.clear();
         for to in std::mem::take(&mut self.senders).into_values() {
-            out.send_away(to, ApiKey::AskState, NOT_LEADER);
+            out.redirect(to, ApiKey::AskState, NOT_LEADER);
         }
         self.unsent
             .extend(std::mem::take(&mut self.sent).into_values());
     }
 
-    /// Ends those whose time is over. Returns the next deadline.
+    /// Fails the calls that have timed out, and returns the next deadline.
     pub(super) fn expire(&mut self, now: Instant, error: &Error) -> Option<Instant> {
-        let stays = |own: &Own| {
+        let stays = |own: &LocalRequest| {
             if own.deadline <= now {
                 own.caller.finish(Err(error.clone()));
             }
@@ -203,5 +217,19 @@ impl Requests {
             .chain(self.sent.values())
             .map(|own| own.deadline)
             .min()
+    }
+
+    /// Checks the queue limits and order, and that only a leader serves requests.
+    pub(super) fn check_invariants(&self, leads: bool) {
+        assert!(self.sent.len() <= SENT_MAX && self.served.len() <= SERVED_MAX);
+        assert!(leads || self.served.is_empty() && self.senders.is_empty());
+        assert!(
+            self.served.iter().is_sorted_by_key(|one| one.end.is_none()),
+            "confirmed requests precede unconfirmed ones"
+        );
+        assert!(
+            self.sent.keys().all(|id| !self.senders.contains_key(id)),
+            "a request is either local or remote"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The states of the other nodes, as their leader has heard of them in its epoch.
+//! The leader's record of the versions, hashes and apply progress that other nodes have reported in
+//! its epoch.
 
 use super::context::Context;
 use super::pace::Pace;
@@ -7,20 +8,24 @@ use quorate_wire::propose::{NodeState, PeerState, ProposeRequest};
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
-/// A node reports each second. It counts as absent after this time.
+/// Time without a status report after which the leader considers a node down. Nodes report every
+/// second.
 const ABSENT_MS: u64 = 2_500;
-/// The state of a successor lags by less.
+/// The limit on how far a voter's state machine may lag if the voter is to take over leadership.
 const SUCCESSOR_LAG_MS: u64 = 1_000;
 
 #[derive(Default)]
-struct Heard {
+struct NodeReport {
     is_voter: bool,
     state: Option<(Instant, NodeState)>,
     pace: Option<(Instant, Pace)>,
 }
 
-impl Heard {
-    /// The pace of a voter that is present and keeps it.
+impl NodeReport {
+    /// Returns how far this voter has applied the log.
+    ///
+    /// Returns `None` for an observer and for a voter without a recent report. Also returns `None`
+    /// if the voter's state machine is starting up, stalled or loading a snapshot.
     fn voter_pace(&self, now: Instant) -> Option<Pace> {
         let (at, pace) = self.pace.filter(|_| self.is_voter)?;
         (pace.keeps_pace && now.ms_since(at) < ABSENT_MS).then_some(pace)
@@ -29,15 +34,21 @@ impl Heard {
 
 #[derive(Default)]
 pub(super) struct Roster {
-    /// By the node's id and the start id of its process.
-    nodes: BTreeMap<(NodeId, u64), Heard>,
-    /// When this leader began to listen.
+    /// The latest status that each node has reported to this leader. The key is the node id and an
+    /// id that changes whenever the node restarts.
+    nodes: BTreeMap<(NodeId, u64), NodeReport>,
+    /// When this leader started to collect status reports from the other nodes.
     since: Option<Instant>,
 }
 
 impl Roster {
-    /// Takes the news in a request of a node that fetches from this leader.
-    pub(super) fn hear(&mut self, now: Instant, request: &mut ProposeRequest, is_voter: bool) {
+    /// Records the status and apply progress that a node included in its Propose request.
+    pub(super) fn record_report(
+        &mut self,
+        now: Instant,
+        request: &mut ProposeRequest,
+        is_voter: bool,
+    ) {
         let process = (request.node_id, request.start.cast_unsigned());
         let heard = self.nodes.entry(process).or_default();
         heard.is_voter = is_voter;
@@ -55,7 +66,8 @@ impl Roster {
         }
     }
 
-    /// Forgets the processes that are gone, and follows changes of the voters.
+    /// Drops the status reports of processes that no longer fetch from this leader, and updates
+    /// which nodes are voters.
     pub(super) fn refresh(&mut self, cx: &Context) {
         let (now, raft) = (cx.now.instant, cx.raft());
         self.since.get_or_insert(now);
@@ -71,28 +83,37 @@ impl Roster {
         voters.filter_map(|heard| heard.state.as_ref())
     }
 
-    /// The states that the present processes of the voters have sent, and `own`.
+    /// Returns the version and state hashes last reported by each other voter, followed by this
+    /// leader's `own`.
     pub(super) fn states_of_voters(&mut self, cx: &Context, own: NodeState) -> Vec<NodeState> {
         self.refresh(cx);
         let others = self.reports_of_voters().map(|(_, state)| state.clone());
         others.chain([own]).collect()
     }
 
-    /// The version that a voter has reported in the last `within_ms`.
+    /// Returns the application version of voter `id`, if it has reported within the last
+    /// `within_ms`.
     pub(super) fn version_of(&self, now: Instant, id: NodeId, within_ms: u64) -> Option<u16> {
         self.reports_of_voters()
             .find(|(at, state)| state.node_id == id && now.ms_since(*at) <= within_ms)
             .map(|(_, state)| state.version)
     }
 
-    /// Whether each node that runs has had the time to report, in the last `within_ms`.
+    /// Returns whether the leader has waited long enough to consider a silent node down.
+    ///
+    /// `within_ms` is how long the caller has waited for status reports. Only the part since this
+    /// leader began collecting reports counts, and it must be at least `ABSENT_MS`.
     pub(super) fn has_listened(&self, now: Instant, within_ms: u64) -> bool {
         let listened_ms = self.since.map_or(0, |since| now.ms_since(since));
         listened_ms.min(within_ms) >= ABSENT_MS
     }
 
-    /// The offset beyond which a majority of the states has not come. A state that is absent or
-    /// stands still counts as fast, so no single one can slow the quorum.
+    /// Returns the applied offset that is used to throttle proposals.
+    ///
+    /// Voters that are down, stalled or still catching up are left out, so that they cannot
+    /// throttle the quorum. The result is the n-th lowest applied offset of the remaining voters,
+    /// where n is the size of a majority of all voters (2 of 3, or 3 of 4 or 5). Returns `None` if
+    /// fewer than n voters remain.
     pub(super) fn applied_by_majority(&self, cx: &Context, own: Pace) -> Option<Offset> {
         let others = self.nodes.values();
         let paces = others.filter_map(|heard| heard.voter_pace(cx.now.instant));
@@ -102,7 +123,7 @@ impl Roster {
         applied.get(cx.raft().voters().majority() - 1).copied()
     }
 
-    /// The voters whose states keep up, with the offsets that they have reached.
+    /// Returns the voters that are eligible for a leadership transfer, with their applied offsets.
     pub(super) fn successors(&self, now: Instant) -> impl Iterator<Item = (Offset, NodeId)> {
         self.nodes.iter().filter_map(move |(&(id, _), heard)| {
             let pace = heard.voter_pace(now)?;
@@ -110,7 +131,8 @@ impl Roster {
         })
     }
 
-    /// A voter of release 0.3, which does not say how its state keeps up.
+    /// Returns a live voter that does not report its applied offset. Nodes that run release 0.3
+    /// never report it.
     pub(super) fn voter_without_pace(&self, now: Instant) -> Option<NodeId> {
         self.nodes.iter().find_map(|(&(id, _), heard)| {
             let (at, _) = heard.state.as_ref()?;
@@ -118,7 +140,7 @@ impl Roster {
         })
     }
 
-    /// All voters, and the observers that have fetched lately. `own` is this leader.
+    /// Describes all voters and recently active observers. `own` is the entry for this leader.
     pub(super) fn peers(&mut self, cx: &Context, own: PeerState) -> Vec<PeerState> {
         self.refresh(cx);
         let now = cx.now.instant;

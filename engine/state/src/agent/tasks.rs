@@ -1,7 +1,7 @@
-//! The leader's side of the calls that administer a quorum. `admin.rs` has the caller's side.
+//! The leader's side of administrative calls. `admin.rs` has the caller's side.
 
-use super::chores::Chores;
 use super::context::Context;
+use super::maintenance::Maintenance;
 use super::roster::Roster;
 use quorate_raft::ErrorCode;
 use quorate_wire::propose::{AdminResult, AdminTask, PeerState, ProposeResponse};
@@ -10,7 +10,7 @@ pub(super) const RAISE_VERSION: i8 = 1;
 pub(super) const SAVE_STATES: i8 = 2;
 pub(super) const DESCRIBE_PEERS: i8 = 3;
 
-/// The error code of a task that must not be tried again.
+/// The error code for an administrative request that must not be retried.
 pub(super) const REFUSED: ErrorCode = ErrorCode::INVALID_REQUEST;
 const NOT_YET: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 
@@ -19,11 +19,11 @@ pub(super) const UNKNOWN_TASK: &str =
 
 type Failure = (ErrorCode, String);
 
-/// Does a task of any node. `own` describes this leader.
+/// Executes an administrative task on the leader. `own` describes this node.
 pub(super) fn serve(
     cx: &mut Context,
     task: &AdminTask,
-    (roster, chores): (&mut Roster, &mut Chores),
+    (roster, maintenance): (&mut Roster, &mut Maintenance),
     own: PeerState,
 ) -> ProposeResponse {
     let done = match task.kind {
@@ -31,7 +31,7 @@ pub(super) fn serve(
             Err((NOT_YET, "the leader has committed nothing yet".to_owned()))
         }
         RAISE_VERSION => raise_version(cx, task, roster).map(|()| Vec::new()),
-        SAVE_STATES => appended(chores.append_check(cx)).map(|()| Vec::new()),
+        SAVE_STATES => appended(maintenance.append_check(cx)).map(|()| Vec::new()),
         DESCRIBE_PEERS => Ok(roster.peers(cx, own)),
         _ => Err((REFUSED, UNKNOWN_TASK.to_owned())),
     };
@@ -53,7 +53,10 @@ fn appended(is_appended: bool) -> Result<(), Failure> {
         .ok_or_else(|| (NOT_YET, text.to_owned()))
 }
 
-/// Only reports from after the call count, because a voter may just have been replaced.
+/// Raises the quorum's active state machine version if all voters support the new version.
+///
+/// Each voter must have reported its version since the application made the call. An older report
+/// could come from a process that has since been replaced.
 fn raise_version(cx: &mut Context, task: &AdminTask, roster: &mut Roster) -> Result<(), Failure> {
     let (now, spec, wanted) = (cx.now, cx.setup.spec, task.version);
     let logged = cx.replica.logged_machine();

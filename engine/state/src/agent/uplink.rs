@@ -1,7 +1,10 @@
-//! The Propose requests of a node that follows: its proposals, its reads, its hashes and its
-//! pace.
+//! Sends a follower's Propose requests to the leader.
+//!
+//! One request can carry proposals, a read confirmation, state hashes and apply progress. Several
+//! requests are pipelined. If one fails, all are abandoned, and their unacknowledged contents are
+//! resent after an exponential backoff.
 
-use super::context::{Context, HOLD_MS, RETRY_MS};
+use super::context::{Context, HOLD_MS, Leadership, RETRY_MS};
 use super::pace::Pace;
 use super::proposals::{Proposals, STEP_BYTES};
 use super::reads::Reads;
@@ -11,48 +14,50 @@ use quorate_raft::{Epoch, Instant, Offset};
 use quorate_wire::propose::{NodeState, ProposeRequest, ProposeResponse};
 use std::collections::VecDeque;
 
-/// Further calls wait, and share the next request.
+/// Maximum number of pipelined Propose requests. Further calls are batched into the next one.
 const IN_FLIGHT_MAX: usize = 8;
-/// The leader hears of the version and the hashes so often.
+/// Interval at which the version and state hashes are reported to the leader.
 const STATE_EVERY_MS: u64 = 1_000;
-/// The least and the most time between two reports of a state that moves.
+/// Minimum delay before a request that only reports apply progress.
 const PACE_MIN_MS: u64 = 5;
 const PACE_MAX_MS: u64 = 250;
-/// A request may travel at 1 Mbit/s.
+/// The lowest bandwidth (1 Mbit/s) that request timeouts allow for.
 const BYTES_PER_MS: usize = 125;
 const RETRY_MAX_MS: u64 = 160;
 
-struct Flight {
+struct InFlightRequest {
     id: u64,
     epoch: Epoch,
     last_read: Option<u64>,
     deadline: Instant,
 }
 
-/// The state of this node, for its reports.
+/// The local status that a follower reports to the leader.
 pub(super) struct OwnState<'a> {
     pub pace: Pace,
-    /// The applier has orders up to here.
+    /// The offset up to which batches have been queued for the local state machine.
     pub fed: Offset,
-    /// Proposals of this node wait for news of the other states.
+    /// Whether local proposals are blocked until other nodes report more apply progress.
     pub awaits_majority: bool,
     pub report: &'a dyn Fn(&Context) -> NodeState,
 }
 
 #[derive(Default)]
 pub(super) struct Uplink {
-    flights: VecDeque<Flight>,
+    flights: VecDeque<InFlightRequest>,
     paused_until: Option<Instant>,
     pause_ms: u64,
-    /// When the state is sent next.
+    /// When to next report the version and state hashes.
     pub state_at: Instant,
-    /// Why the last request has failed.
-    pub trouble: Option<String>,
-    /// The offset of the state in the last request, and when that was sent.
+    /// The error message if the last Propose request failed. On the leader, the error message if
+    /// its last local append failed.
+    pub last_error: Option<String>,
+    /// The applied offset that this node last reported to the leader, and the time of that report.
     paced: (Offset, Instant),
-    /// When to look whether the state has moved.
+    /// When to next check whether this node should report its applied offset to the leader.
     pace_at: Option<Instant>,
-    /// The leader's word on the states of a majority.
+    /// The applied offset of the median voter, as reported by the leader. It is used to throttle
+    /// proposals.
     pub majority_applied: Option<Offset>,
 }
 
@@ -63,8 +68,10 @@ impl Uplink {
             .or(self.pace_at)
     }
 
-    /// Whether a request is needed only for the pace. The windows of other nodes depend on it, so a
-    /// voter reports before half of a window has passed.
+    /// Returns whether to send the leader a request that only reports this node's applied offset.
+    ///
+    /// Other nodes throttle their proposals based on that offset. A voter therefore reports
+    /// promptly whenever it has advanced by half the minimum flow control window.
     fn is_pace_due(&mut self, cx: &Context, own: &OwnState) -> bool {
         let (now, (reported, at)) = (cx.now.instant, self.paced);
         let step = (window::base(cx.progress.apply_ns()) as i64 / 2).max(1);
@@ -121,7 +128,7 @@ impl Uplink {
                 cx.out.next_id(),
                 now.plus_ms(HOLD_MS + 500 + travel_ms as u64),
             );
-            self.flights.push_back(Flight {
+            self.flights.push_back(InFlightRequest {
                 id,
                 epoch,
                 last_read,
@@ -131,7 +138,7 @@ impl Uplink {
         }
     }
 
-    /// The request that has waited too long.
+    /// Returns the id of the oldest request if it has timed out.
     pub(super) fn overdue(&self, now: Instant) -> Option<u64> {
         self.flights
             .front()
@@ -139,7 +146,8 @@ impl Uplink {
             .map(|first| first.id)
     }
 
-    /// Takes a response or its lack. Returns the leader's epoch if the request has succeeded.
+    /// Handles a response, or a failure if `response` is `None`. Returns the leader's epoch on
+    /// success.
     pub(super) fn on_response(
         &mut self,
         now: Instant,
@@ -156,7 +164,8 @@ impl Uplink {
         }
         let Some(done) = response.filter(|response| response.error_code.is_none()) else {
             let said = response.and_then(|response| response.error_message.clone());
-            self.trouble = Some(said.unwrap_or_else(|| "the leader does not respond".to_owned()));
+            self.last_error =
+                Some(said.unwrap_or_else(|| "the leader does not respond".to_owned()));
             self.pause_ms = (2 * self.pause_ms).clamp(RETRY_MS, RETRY_MAX_MS);
             (self.paused_until, self.state_at) = (Some(now.plus_ms(self.pause_ms)), now);
             self.flights.clear();
@@ -164,11 +173,21 @@ impl Uplink {
             reads.ask_again();
             return None;
         };
-        (self.trouble, self.pause_ms) = (None, 0);
+        (self.last_error, self.pause_ms) = (None, 0);
         self.majority_applied = (done.applied >= Offset(0)).then_some(done.applied);
         if let Some(last) = flight.last_read {
             reads.on_confirmed(last, done.committed);
         }
         Some(flight.epoch)
+    }
+
+    /// Checks that requests are in flight only to the current leader, and never during a backoff.
+    pub(super) fn check_invariants(&self, view: Leadership) {
+        assert!(self.flights.len() <= IN_FLIGHT_MAX);
+        let may_send = view.leader.is_some() && !view.leads && self.paused_until.is_none();
+        assert!(may_send || self.flights.is_empty());
+        assert!(self.flights.iter().all(|one| one.epoch == view.epoch));
+        let reads = self.flights.iter().filter_map(|one| one.last_read);
+        assert!(reads.is_sorted_by(|a, b| a < b));
     }
 }

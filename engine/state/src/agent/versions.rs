@@ -1,8 +1,9 @@
-//! The active version of the state machine: the one that the log names.
+//! Tracks the state machine's active version, which is recorded in the log.
 //!
-//! Each program saves its state in a range of versions. The leader raises the active version by
-//! itself only when no voter can write it any more. A state without `OLDEST_VERSION` has a range of
-//! one, so that happens when the last voter is upgraded.
+//! An application can write snapshots in a range of versions, from `OLDEST_VERSION` to `VERSION`.
+//! The leader raises the active version automatically only when no voter can write it any more.
+//! Without `OLDEST_VERSION` the range is a single version, so this happens when the last voter is
+//! upgraded.
 
 use super::context::Context;
 use crate::order::Step;
@@ -11,15 +12,18 @@ use quorate_wire::propose::NodeState;
 
 #[derive(Default)]
 pub(super) struct Versions {
-    /// The version in the log, committed or not, and an end before which its record stands.
+    /// The latest state machine version recorded in the log, and an offset at or after the end of
+    /// that record. The record may be uncommitted.
     logged: (u16, Offset),
-    /// The committed version. It is 0 until the state has passed the log of the node's start.
+    /// The state machine version that the quorum has committed to use. It is 0 until the log that
+    /// existed at startup has been queued for the state machine.
     pub active: u16,
-    /// The version at the end of the applier's orders. A start and a snapshot do not tell it.
+    /// The state machine version in effect after the last batch queued for applying. It is unknown
+    /// right after startup or a snapshot load.
     at_feed: Option<u16>,
 }
 
-/// The oldest version that a node can write.
+/// Returns the oldest snapshot version that a node can write.
 pub(super) fn oldest_of(node: &NodeState) -> u16 {
     match node.oldest_version {
         0 => node.version,
@@ -28,7 +32,7 @@ pub(super) fn oldest_of(node: &NodeState) -> u16 {
 }
 
 impl Versions {
-    /// The applier gets a record that names `version`.
+    /// Notes that a control record which activates `version` is being queued for the state machine.
     pub(super) fn on_fed(&mut self, version: u16) {
         self.at_feed = Some(version);
         if self.active > 0 {
@@ -40,8 +44,10 @@ impl Versions {
         self.at_feed = None;
     }
 
-    /// Follows the log. The applier has orders up to `fed`, and the log is committed up to
-    /// `committed`.
+    /// Reads the latest state machine version from the log, and activates it once its record is
+    /// both committed and queued for applying.
+    ///
+    /// `fed` is the offset up to which batches have been queued.
     pub(super) fn follow(&mut self, cx: &Context, fed: Offset, committed: Offset) {
         let Some(log) = cx.replica.derived_state() else {
             return;
@@ -54,17 +60,20 @@ impl Versions {
         self.logged = (version, end);
         if fed.min(committed) >= end {
             self.active = self.active.max(version);
-            // A state with its own files can be ahead of the log, and so of a later record.
+            // A state machine with its own storage can be ahead of the log, and so past a later
+            // version record.
             self.at_feed = (fed <= committed && version > 0).then_some(version);
         }
     }
 
-    /// The active version, if no record that the applier has can have raised it further.
+    /// Returns the state machine version in effect after the last batch queued for applying, if
+    /// known.
     pub(super) fn exact(&self) -> Option<u16> {
         self.at_feed
     }
 
-    /// Has the state save itself after the orders so far. Returns whether it can.
+    /// Asks the state machine's thread to take a snapshot. Returns `false` instead if the required
+    /// snapshot format version is unknown or unsupported.
     pub(super) fn order_save(&self, cx: &mut Context) -> bool {
         let Some(version) = self.to_save(cx) else {
             return false;
@@ -73,8 +82,11 @@ impl Versions {
         true
     }
 
-    /// The version in which the state must be saved now. An older one could lose data, and a newer
-    /// one would stop older programs. `None`: it is unknown, or this program cannot write it.
+    /// Returns the format version in which to write a snapshot, or `None` if the right version is
+    /// unknown or unsupported.
+    ///
+    /// Guessing is unsafe: too old a format could lose data, and older binaries cannot load too new
+    /// a format.
     fn to_save(&self, cx: &Context) -> Option<u16> {
         let spec = &cx.setup.spec;
         let Some(oldest) = spec.oldest_version else {
@@ -87,9 +99,16 @@ impl Versions {
         (version >= oldest).then_some(version)
     }
 
-    /// Stops a node that has skipped a version which other voters still write. Call it only when
-    /// the node has caught up, because an older part of the log names older versions.
+    /// Checks that this node was not upgraded too early. Fails if this binary has dropped support
+    /// for the quorum's active snapshot version while another voter still writes that version.
+    ///
+    /// Call this only after the node has caught up, because earlier parts of the log have older
+    /// versions.
     pub(super) fn check(&self, cx: &Context, voters: &[NodeState]) -> Result<(), String> {
+        assert!(
+            cx.progress.has_caught_up(),
+            "versions are compared only after catching up"
+        );
         let (active, spec) = (self.logged.0, &cx.setup.spec);
         let Some(oldest) = spec.oldest_version.filter(|oldest| *oldest > active) else {
             return Ok(());

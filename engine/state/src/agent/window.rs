@@ -1,38 +1,48 @@
-//! The number of this node's proposals that may wait for `apply`.
+//! A flow control window that limits how many of this node's proposals may be waiting for `apply`.
 //!
-//! A proposal counts until this node has applied it, and the states of a majority do not lack it.
-//! The window is a base, which the state applies in half a second, plus the proposals that have
-//! left the window lately. So it doubles with each round trip while `apply` keeps up, and holds
-//! under a second of work otherwise. Each node has its own window, so none can crowd out another.
+//! A proposal occupies the window until this node has applied it and no majority of voters is still
+//! behind it. The window size is a base, worth at most half a second of `apply` time, plus one
+//! credit for each proposal that has left the window recently. Like TCP slow start, it doubles with
+//! each round trip while `apply` keeps up. Otherwise it holds less than a second of work. Each node
+//! has its own window, so no node can starve another.
 
 use quorate_raft::{Instant, Offset};
 use std::collections::VecDeque;
 
-/// The base is this much work for the state.
+/// The `apply` time that sizes the minimum flow control window: the window holds as many proposals
+/// as can be applied in this time.
 const BASE_NS: u64 = 500_000_000;
-/// The next commands may be much slower than the last ones.
+/// Cap on the number of outstanding proposals that is derived from the mean `apply` time. It is
+/// needed because future commands may be much slower than past ones.
 const BASE_MAX: u64 = 256;
-/// The base before the first `apply`.
+/// The minimum flow control window, in proposals, until the first `apply` has been timed.
 const BASE_UNMEASURED: u64 = 4;
-/// A proposal widens the window for this time, plus two commits.
+/// How long each applied proposal enlarges the flow control window by one slot. Twice the commit
+/// latency is added to this time.
 const CREDIT_MS: u64 = 100;
 const COMMIT_MAX_MS: u64 = 500;
-/// The credits of this period share an entry.
+/// The granularity at which applied proposals are counted for flow control. Proposals applied
+/// within this period share one queue entry.
 const CREDIT_STEP_MS: u64 = 10;
 
-/// The smallest window of a state that takes `apply_ns` for a command.
+/// Returns the minimum size of the flow control window, in proposals, given a mean `apply` time of
+/// `apply_ns`.
 pub(super) fn base(apply_ns: Option<u64>) -> usize {
     apply_ns.map_or(BASE_UNMEASURED, |ns| (BASE_NS / ns).clamp(1, BASE_MAX)) as usize
 }
 
 #[derive(Default)]
 pub(super) struct Window {
-    /// The end of each committed proposal that still counts, and the time of its commit.
+    /// The end offset and commit time of each local proposal that is committed but still waits to
+    /// be applied, here or on the other voters.
     committed: VecDeque<(Offset, Instant)>,
-    /// When proposals have left, and how many. `credit` is their sum.
+    /// The times and counts of recently applied proposals. Each such proposal temporarily enlarges
+    /// the flow control window by one slot.
     credits: VecDeque<(Instant, usize)>,
     credit: usize,
-    /// A slow disk or network is no reason to propose less.
+    /// The latest commit latency. The higher it is, the longer the flow control window stays
+    /// enlarged after a proposal is applied, so that a slow disk or network does not shrink the
+    /// window.
     commit_ms: u64,
 }
 
@@ -46,7 +56,8 @@ impl Window {
         self.commit_ms = now.ms_since(admitted_at).min(COMMIT_MAX_MS);
     }
 
-    /// The states have applied all records before `applied`.
+    /// Removes the proposals up to offset `applied` from the flow control window. Each of them adds
+    /// a temporary extra slot, and extra slots that have expired are dropped.
     pub(super) fn advance(&mut self, now: Instant, applied: Offset) {
         let is_applied = |(end, _): &&(Offset, Instant)| *end <= applied;
         let left = self.committed.iter().take_while(is_applied).count();
@@ -65,19 +76,31 @@ impl Window {
         assert_eq!(self.credit == 0, self.credits.is_empty());
     }
 
-    /// The committed proposals that count.
+    /// Returns the number of committed proposals that still count against the flow control window.
     pub(super) fn len(&self) -> usize {
         self.committed.len()
     }
 
-    /// Whether one more proposal fits beside those that are `uncommitted`.
+    /// Returns whether the flow control window has space for another proposal. `base` is the
+    /// minimum window size, and `uncommitted` is the number of accepted proposals that have yet to
+    /// commit.
     pub(super) fn has_room(&self, base: usize, uncommitted: usize) -> bool {
         uncommitted + self.committed.len() < base + self.credit
     }
 
-    /// The end of the oldest committed proposal that counts, and the time of its commit.
+    /// Returns the end offset and commit time of the oldest committed proposal in the flow control
+    /// window.
     pub(super) fn oldest(&self) -> Option<(Offset, Instant)> {
         self.committed.front().copied()
+    }
+
+    /// Checks that the tracked proposals are in log order and end at or before offset `fed`, and
+    /// that `credit` is the sum of `credits`.
+    pub(super) fn check_invariants(&self, fed: Offset) {
+        assert!(self.committed.iter().is_sorted_by(|a, b| a.0 < b.0));
+        assert!(self.committed.back().is_none_or(|(end, _)| *end <= fed));
+        let total: usize = self.credits.iter().map(|(_, count)| count).sum();
+        assert_eq!(self.credit, total);
     }
 }
 
@@ -85,7 +108,8 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Proposes all that fits for 10 s. Returns the number applied, and the longest backlog in ms.
+    /// Simulates 10 s of maximum load. Returns the number of proposals applied and the longest
+    /// backlog in milliseconds.
     fn flood(commit_ms: u64, apply_ns: u64) -> (u64, u64) {
         let (mut window, mut in_flight) = (Window::default(), VecDeque::new());
         let (mut committed, mut work_ns, mut longest_ms) = (0, 0, 0);

@@ -1,4 +1,4 @@
-//! The client's side of a login (SASL): a user with a password, and the messages that prove it.
+//! The client side of SASL authentication.
 
 use super::scram::{ClientExchange, Credential, Hash, Salting};
 use super::{Mechanism, hashing};
@@ -6,14 +6,15 @@ use crate::SecurityError;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Hashed passwords that a node keeps for its logins at other nodes.
+/// The maximum number of salted passwords that a node caches for authenticating to its peers.
 const HASHED_MAX: usize = 64;
 
-/// Each password with the way to hash it, and the result.
+/// A cache of `(password, hash parameters, salted password)` entries, newest first.
 static HASHED: Mutex<Vec<(String, Salting, Vec<u8>)>> = Mutex::new(Vec::new());
 
-/// The hashed password, if it is known. Otherwise another thread finds it for the next login.
-fn hashed_earlier(password: &str, way: Salting) -> Option<Vec<u8>> {
+/// Returns the cached salted password. On a miss, schedules hashing on the worker thread for the
+/// next attempt.
+fn cached_salted_password(password: &str, way: Salting) -> Option<Vec<u8>> {
     let known = || HASHED.lock().unwrap_or_else(PoisonError::into_inner);
     let find = move |password: &str, way: &Salting| {
         let known = known();
@@ -35,7 +36,7 @@ fn hashed_earlier(password: &str, way: Salting) -> Option<Vec<u8>> {
     found
 }
 
-/// Who logs in, and how.
+/// A client's SASL mechanism, user name and password.
 #[derive(Clone)]
 pub struct Account {
     pub(crate) mechanism: Mechanism,
@@ -50,7 +51,7 @@ impl fmt::Debug for Account {
 }
 
 impl Account {
-    /// An account.
+    /// Creates an account from a mechanism and credentials.
     #[must_use]
     pub fn new(mechanism: Mechanism, user: &str, password: &str) -> Self {
         Self {
@@ -64,7 +65,7 @@ impl Account {
         credential.fits(hash, &self.password)
     }
 
-    /// Reads Kafka's `sasl.jaas.config`.
+    /// Parses the value of Kafka's `sasl.jaas.config`.
     pub(crate) fn parse(mechanism: Mechanism, jaas: &str) -> Result<Self, SecurityError> {
         let fault = |what: &str| {
             SecurityError::new(format!(
@@ -81,7 +82,7 @@ impl Account {
     }
 }
 
-/// The value of `name="value"`.
+/// Extracts the value of a JAAS option written as `name="value"`.
 fn jaas_option(jaas: &str, name: &str) -> Option<String> {
     let mut rest = jaas;
     loop {
@@ -109,12 +110,12 @@ fn jaas_option(jaas: &str, name: &str) -> Option<String> {
     }
 }
 
-/// A login under way.
+/// The client-side state of a SASL exchange.
 pub struct ClientLogin {
     account: Arc<Account>,
     scram: Option<ClientExchange>,
     has_answered: bool,
-    /// It runs on a loop, which hashes no password.
+    /// Whether the exchange runs on an event loop, which must not block to hash a password.
     is_on_loop: bool,
     lacks_hash: bool,
 }
@@ -140,7 +141,8 @@ impl ClientLogin {
         }
     }
 
-    /// The first login fails, while another thread hashes the password for all later ones.
+    /// Moves password hashing to a worker thread, for use on an event loop. SCRAM logins fail until
+    /// the hash is cached, so the caller must retry.
     #[cfg(feature = "node")]
     #[doc(hidden)]
     pub fn on_loop(mut self) -> Self {
@@ -148,19 +150,19 @@ impl ClientLogin {
         self
     }
 
-    /// Whether the login has failed only because the password was not hashed yet.
+    /// Returns whether the login failed only because the password hash was not cached yet.
     #[doc(hidden)]
     pub fn lacks_hash(&self) -> bool {
         self.lacks_hash
     }
 
-    /// Name of the mechanism.
+    /// Returns the SASL name of the mechanism.
     #[must_use]
     pub fn mechanism(&self) -> &'static str {
         self.account.mechanism.name()
     }
 
-    /// The first message.
+    /// Returns the client's first SASL message.
     #[must_use]
     pub fn first(&self) -> Vec<u8> {
         match &self.scram {
@@ -169,10 +171,10 @@ impl ClientLogin {
         }
     }
 
-    /// What follows the server's message; `None` at the end.
+    /// Processes a server message and returns the reply, or `None` when the exchange is complete.
     ///
     /// # Errors
-    /// The server is not the one that knows the password.
+    /// Fails if the message is invalid or the server cannot prove that it knows the password.
     pub fn on_message(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, SecurityError> {
         let Some(exchange) = &mut self.scram else {
             return Ok(None);
@@ -185,7 +187,7 @@ impl ClientLogin {
             if !self.is_on_loop {
                 return Ok(way.of(password));
             }
-            let salted = hashed_earlier(password, way);
+            let salted = cached_salted_password(password, way);
             self.lacks_hash = salted.is_none();
             salted.ok_or_else(|| SecurityError::new("the password is not hashed yet"))
         };

@@ -1,4 +1,14 @@
-//! SCRAM (RFC 5802, RFC 7677): a login in which neither side learns the other's secret.
+//! SCRAM (RFC 5802, RFC 7677): mutual authentication that never sends the password.
+//!
+//! ```text
+//! client -> server   user name, client nonce
+//! server -> client   combined nonce, salt, iteration count
+//! client -> server   proof derived from the salted password
+//! server -> client   server signature
+//! ```
+//!
+//! The server stores only a [`Credential`]. Unknown users get a stable decoy credential, so the
+//! exchange does not reveal which users exist.
 
 use crate::SecurityError;
 use aws_lc_rs::{constant_time, digest, hmac, pbkdf2};
@@ -7,16 +17,16 @@ use base64::engine::general_purpose::STANDARD;
 use std::fmt;
 use std::num::NonZeroU32;
 
-/// As often a password is hashed, as Kafka does it.
+/// The default and minimum PBKDF2 iteration count, as in Kafka.
 pub const ITERATIONS: u32 = 4096;
 
-/// More is refused: a client would hash for seconds.
+/// The maximum PBKDF2 iteration count. Higher counts would keep a client hashing for seconds.
 const ITERATIONS_MAX: u32 = 1_000_000;
 
 const SALT_BYTES: usize = 20;
 const NONCE_BYTES: usize = 24;
 
-/// The hash of a mechanism.
+/// The hash function of a SCRAM mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Hash {
     /// SCRAM-SHA-256
@@ -26,10 +36,10 @@ pub enum Hash {
 }
 
 impl Hash {
-    /// Both.
+    /// All supported hash functions.
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
-    /// The name of the mechanism.
+    /// Returns the name of the SCRAM mechanism that uses this hash.
     #[must_use]
     pub fn mechanism(self) -> &'static str {
         match self {
@@ -38,7 +48,7 @@ impl Hash {
         }
     }
 
-    /// The mechanism's number in Kafka's protocol.
+    /// Returns the mechanism's code in the Kafka protocol.
     #[must_use]
     pub fn code(self) -> i8 {
         match self {
@@ -64,7 +74,7 @@ impl Hash {
         digest::digest(algorithm, message).as_ref().to_vec()
     }
 
-    /// The password, hashed so often that guessing takes long.
+    /// Derives the salted password with PBKDF2.
     #[must_use]
     pub fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         let (algorithm, length) = match self {
@@ -84,7 +94,7 @@ impl Hash {
     }
 }
 
-/// Random bytes.
+/// Returns `N` random bytes from the operating system.
 #[must_use]
 pub fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
@@ -92,7 +102,7 @@ pub fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-/// What a server knows of a password. Nobody can log in with it.
+/// The SCRAM verifier that a server stores for a password. It is not sufficient to log in.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Credential {
     salt: Vec<u8>,
@@ -107,7 +117,7 @@ impl fmt::Debug for Credential {
     }
 }
 
-/// As Kafka stores it.
+/// Formats the credential in Kafka's storage format.
 impl fmt::Display for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
@@ -122,7 +132,7 @@ impl fmt::Display for Credential {
 }
 
 impl Credential {
-    /// That of a password, with a random salt.
+    /// Derives a credential from a password, with a random salt.
     #[must_use]
     pub fn of_password(hash: Hash, password: &str) -> Self {
         let salt = random::<SALT_BYTES>();
@@ -130,7 +140,7 @@ impl Credential {
         Self::of_salted(hash, &salted, &salt, ITERATIONS)
     }
 
-    /// That of a hashed password.
+    /// Derives a credential from an already salted password.
     #[must_use]
     pub fn of_salted(hash: Hash, salted: &[u8], salt: &[u8], iterations: u32) -> Self {
         Self {
@@ -141,9 +151,9 @@ impl Credential {
         }
     }
 
-    /// That of a user who is not there. It looks like `model`, and is the same on each node with
-    /// this secret. So nobody learns who is a user.
-    pub(crate) fn of_nobody(secret: &[u8], name: &str, model: Option<&Self>) -> Self {
+    /// Creates a decoy credential for an unknown user, to prevent user enumeration. It has the salt
+    /// length and iteration count of `model`, and is identical on all nodes that share `secret`.
+    pub(crate) fn for_unknown_user(secret: &[u8], name: &str, model: Option<&Self>) -> Self {
         let (model_salt, iterations) = match model {
             Some(model) => (&model.salt[..], model.iterations),
             None => (&[0; SALT_BYTES][..], ITERATIONS),
@@ -158,21 +168,23 @@ impl Credential {
         }
     }
 
-    /// One of the same form, for a random password.
+    /// Creates a credential for a random password, with the same salt length and iteration count as
+    /// `self`.
     pub(crate) fn decoy(&self, hash: Hash) -> Self {
         let salt = random::<64>();
         let salt = &salt[..self.salt.len().min(salt.len())];
         Self::of_salted(hash, &random::<32>(), salt, self.iterations)
     }
 
-    /// A secret that all nodes with this credential share, and one number of it for each name.
+    /// Derives a secret and a pseudorandom number for `name`. All nodes with this credential get
+    /// the same result.
     pub(crate) fn secret_for(&self, name: &str) -> (Vec<u8>, usize) {
         let secret = Hash::Sha256.hmac(&self.stored_key, name.as_bytes());
         let number = u32::from_be_bytes(*secret.first_chunk().expect("it has 32 bytes"));
         (secret, number as usize)
     }
 
-    /// Reads what [`fmt::Display`] writes, in any order.
+    /// Parses the [`fmt::Display`] format, with the fields in any order.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let part = |name: &str| {
@@ -190,18 +202,18 @@ impl Credential {
         .filter(|one| (1..=ITERATIONS_MAX).contains(&one.iterations))
     }
 
-    /// It is random, so it tells this credential from all others.
+    /// Returns the salt, which is random and therefore also identifies the credential.
     pub(crate) fn salt(&self) -> &[u8] {
         &self.salt
     }
 
-    /// How often the password was hashed.
+    /// Returns the PBKDF2 iteration count.
     #[must_use]
     pub fn iterations(&self) -> u32 {
         self.iterations
     }
 
-    /// Whether this is the password.
+    /// Returns whether `password` matches this credential.
     #[must_use]
     pub fn fits(&self, hash: Hash, password: &str) -> bool {
         let salted = hash.salted(password, &self.salt, self.iterations);
@@ -218,7 +230,7 @@ fn broken() -> SecurityError {
     SecurityError::new("a message of the login is not valid")
 }
 
-/// The value of `name=` in a message.
+/// Returns the value of the attribute `name` in a SCRAM message.
 fn field(message: &str, name: char) -> Result<&str, SecurityError> {
     let mut fields = message.split(',');
     let found = fields.find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
@@ -229,8 +241,15 @@ fn bytes_of(message: &str, name: char) -> Result<Vec<u8>, SecurityError> {
     STANDARD.decode(field(message, name)?).map_err(|_| broken())
 }
 
+/// Decodes a SCRAM message. The reserved attribute `m` must fail the login (RFC 5802, section 5.1).
 fn text(message: &[u8]) -> Result<&str, SecurityError> {
-    std::str::from_utf8(message).map_err(|_| broken())
+    let text = std::str::from_utf8(message).map_err(|_| broken())?;
+    if text.split(',').any(|field| field.starts_with("m=")) {
+        return Err(SecurityError::new(
+            "the other side requires a SCRAM extension (m=), and none is supported",
+        ));
+    }
+    Ok(text)
 }
 
 fn nonce() -> String {
@@ -241,21 +260,21 @@ fn xor(a: &[u8], b: &[u8]) -> Vec<u8> {
     a.iter().zip(b).map(|(a, b)| a ^ b).collect()
 }
 
-/// The server's side, after the client's first message.
+/// The server's SCRAM state after the client-first message.
 pub(crate) struct ServerExchange {
     hash: Hash,
     pub(crate) user: String,
     credential: Credential,
     client_nonce: String,
     nonce: String,
-    /// `n,,` and the like, in base64.
+    /// The base64-encoded GS2 header, such as `n,,`.
     binding: String,
-    /// The first messages of both.
+    /// The client-first-bare and server-first messages, which start the signed `AuthMessage`.
     opening: String,
 }
 
 impl ServerExchange {
-    /// Takes the client's first message, and gives the server's.
+    /// Processes the client-first message and returns the server-first message.
     pub(crate) fn begin(
         hash: Hash,
         first: &[u8],
@@ -290,7 +309,8 @@ impl ServerExchange {
         Ok((exchange, response.into_bytes()))
     }
 
-    /// Takes the client's last message, and gives the server's. `None`: the password is wrong.
+    /// Verifies the client-final message. Returns the server-final message, or `None` for a wrong
+    /// password.
     pub(crate) fn finish(&self, last: &[u8]) -> Result<Option<Vec<u8>>, SecurityError> {
         let last = text(last)?;
         let (bare, _) = last.rsplit_once(",p=").ok_or_else(broken)?;
@@ -316,7 +336,7 @@ impl ServerExchange {
     }
 }
 
-/// How a server wants the password hashed.
+/// The password hashing parameters sent by the server.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Salting {
     hash: Hash,
@@ -330,12 +350,12 @@ impl Salting {
     }
 }
 
-/// The client's side.
+/// The client's state in a SCRAM exchange.
 pub(crate) struct ClientExchange {
     hash: Hash,
     bare: String,
     nonce: String,
-    /// What the server must prove to know.
+    /// The expected server signature.
     expected: Vec<u8>,
 }
 
@@ -355,7 +375,7 @@ impl ClientExchange {
         format!("n,,{}", self.bare).into_bytes()
     }
 
-    /// The last message, after the server's first one. `salted` hashes the password.
+    /// Builds the client-final message from the server-first message. `salted` hashes the password.
     pub(crate) fn answer(
         &mut self,
         first: &[u8],
@@ -389,7 +409,7 @@ impl ClientExchange {
         Ok(format!("{bare},p={proof}").into_bytes())
     }
 
-    /// Checks that the server knows the password, too.
+    /// Verifies the server signature in the server-final message.
     pub(crate) fn check(&self, last: &[u8]) -> Result<(), SecurityError> {
         match are_equal(&bytes_of(text(last)?, 'v')?, &self.expected) {
             true => Ok(()),
@@ -398,7 +418,7 @@ impl ClientExchange {
     }
 }
 
-/// A user name without SCRAM's escapes.
+/// Decodes the SCRAM escapes `=2C` and `=3D` in a user name.
 fn unescaped(name: &str) -> Result<String, SecurityError> {
     let parts: Vec<String> = name.split("=3D").map(|it| it.replace("=2C", ",")).collect();
     match parts.iter().any(|part| part.contains('=')) {
@@ -418,7 +438,7 @@ mod tests {
         assert!(unescaped("a=b").is_err());
     }
 
-    /// The example of RFC 7677.
+    /// Checks the test vector from RFC 7677.
     #[test]
     fn the_example_of_the_standard_comes_out() {
         let mut client = ClientExchange::new(Hash::Sha256, "user");
@@ -442,7 +462,7 @@ mod tests {
         let mut client = ClientExchange::new(hash, user);
         let find = |name: &str| match name {
             "a=b,c" => known,
-            _ => Credential::of_nobody(b"key", name, Some(&known)),
+            _ => Credential::for_unknown_user(b"key", name, Some(&known)),
         };
         let (server, first) = ServerExchange::begin(hash, &client.first(), find)?;
         assert_eq!(server.user, user);
@@ -469,6 +489,16 @@ mod tests {
             let last = format!("c=biws,r={before}{},p=AA==", server.nonce);
             assert_eq!(server.finish(last.as_bytes()).is_ok(), is_taken);
         }
+    }
+
+    #[test]
+    fn a_mandatory_extension_fails_the_login_and_an_optional_one_does_not() {
+        let begin = |first: &str| {
+            let find = |_: &str| Credential::of_password(Hash::Sha256, "secret");
+            ServerExchange::begin(Hash::Sha256, first.as_bytes(), find)
+        };
+        assert!(begin("n,,m=x,n=a,r=own").is_err());
+        assert!(begin("n,,n=a,r=own,more=x").is_ok());
     }
 
     #[test]

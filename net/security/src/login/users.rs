@@ -1,4 +1,4 @@
-//! The file of users: one line for each mechanism by which a user can log in.
+//! The users file, which has one line per user and SCRAM mechanism.
 //!
 //! `SCRAM-SHA-256 salt=..,stored_key=..,server_key=..,iterations=4096 alice`. The name is the rest
 //! of the line, so it may contain spaces. Lines that begin with `#` are comments.
@@ -7,23 +7,24 @@ use super::scram::{Credential, Hash};
 use crate::SecurityError;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A user who is not there looks like one of the first so many.
+/// The maximum number of real users whose salt length and iteration count are imitated when a fake
+/// credential is made for an unknown user.
 const MODELS_MAX: usize = 64;
 
-/// Who can log in.
+/// The users and SCRAM credentials parsed from a users file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Users {
     credentials: BTreeMap<String, BTreeMap<Hash, Credential>>,
-    /// When a command has set a user's password in this file, in ms since 1970.
+    /// The Unix time in milliseconds at which the CLI set each user's password in this file.
     set_at: BTreeMap<String, i64>,
 }
 
-/// One change of the file.
+/// A change to one credential of a user.
 #[derive(Clone, Debug)]
 pub enum UserChange {
-    /// A user can log in so.
+    /// Sets the user's credential for a mechanism.
     Set(String, Hash, Credential),
-    /// A user cannot log in so any more.
+    /// Removes the user's credential for a mechanism.
     Remove(String, Hash),
 }
 
@@ -39,10 +40,10 @@ impl UserChange {
     }
 }
 
-/// The name, if a user can have it.
+/// Validates a user name and returns a copy.
 ///
 /// # Errors
-/// It does not fit into a line of the file.
+/// Fails if the name is empty, or has control characters or surrounding whitespace.
 pub fn user_name(name: &str) -> Result<String, SecurityError> {
     let fits = !name.is_empty() && name.trim() == name && !name.contains(char::is_control);
     match fits {
@@ -66,7 +67,7 @@ fn is_comment(text: &str) -> bool {
     text.is_empty() || text.starts_with('#')
 }
 
-/// Begins the comment `# set at MS: NAME`.
+/// The prefix of the timestamp comment `# set at MS: NAME`.
 const SET_AT: &str = "# set at ";
 
 fn time_line(text: &str) -> Option<(&str, i64)> {
@@ -74,7 +75,8 @@ fn time_line(text: &str) -> Option<(&str, i64)> {
     Some((name, time.parse().ok()?))
 }
 
-/// The comments that say that these changes have set passwords at this time.
+/// Returns the `# set at` comment lines for the users file, one for each user that gets a new
+/// password in `changes`.
 pub(crate) fn time_lines(changes: &[UserChange], now_ms: i64) -> String {
     let line = |change: &UserChange| match change {
         UserChange::Set(name, ..) => Some(format!("{SET_AT}{now_ms}: {name}\n")),
@@ -84,10 +86,10 @@ pub(crate) fn time_lines(changes: &[UserChange], now_ms: i64) -> String {
 }
 
 impl Users {
-    /// Reads the text of a file.
+    /// Parses a users file.
     ///
     /// # Errors
-    /// The first line that is wrong, by its number.
+    /// Reports the number of the first invalid line.
     pub fn parse(text: &str) -> Result<Self, SecurityError> {
         let mut users = Self::default();
         for (number, text) in (1..).zip(text.lines()) {
@@ -113,29 +115,30 @@ impl Users {
         Ok(users)
     }
 
-    /// What is known of a user's password.
+    /// Returns a user's credential for a mechanism.
     #[must_use]
     pub fn get(&self, name: &str, hash: Hash) -> Option<&Credential> {
         self.credentials.get(name)?.get(&hash)
     }
 
-    /// The passwords of one user.
+    /// Returns all credentials of a user.
     pub(crate) fn of_user(&self, name: &str) -> Option<&BTreeMap<Hash, Credential>> {
         self.credentials.get(name)
     }
 
-    /// 0 if the file does not say it.
+    /// Returns the Unix time in milliseconds at which the user's password was set, or 0 if unknown.
     pub(crate) fn set_at(&self, name: &str) -> i64 {
         self.set_at.get(name).copied().unwrap_or(0)
     }
 
-    /// Whether this is a user with this password. It takes as long if there is no such user.
+    /// Returns whether the user exists and the password matches. Unknown users take equally long to
+    /// check.
     #[must_use]
     pub fn fits(&self, name: &str, password: &str) -> bool {
         self.has_password(name, password)
     }
 
-    /// All users with their mechanisms.
+    /// Iterates over all users and their credentials.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &BTreeMap<Hash, Credential>)> {
         self.credentials
             .iter()
@@ -143,24 +146,25 @@ impl Users {
     }
 }
 
-/// The users that can log in at one moment.
+/// A snapshot of the credentials that logins are checked against.
 pub(crate) trait Passwords: Send + Sync {
     fn find(&self, name: &str, hash: Hash) -> Option<Credential>;
 
-    /// A credential that no password fits, and that looks like that of a user.
+    /// Returns a realistic credential that matches no password.
     fn decoy(&self, name: &str, hash: Hash) -> Credential;
 
-    /// Tells this user from an earlier one with its name.
+    /// Returns the log offset at which the user was created, which distinguishes it from a deleted
+    /// user with the same name.
     fn since(&self, _name: &str) -> i64 {
         0
     }
 
-    /// Whether a login may fail only because the node does not know its user yet.
+    /// Returns whether the snapshot may be stale, so that a valid login could fail.
     fn is_unsure(&self) -> bool {
         false
     }
 
-    /// The credential with which a login is checked. It takes as long if there is no such user.
+    /// Returns the user's credential, or a decoy for an unknown user. Both cases take equally long.
     fn credential(&self, name: &str, hash: Hash) -> Credential {
         let decoy = self.decoy(name, hash);
         self.find(name, hash).unwrap_or(decoy)
@@ -184,11 +188,11 @@ impl Passwords for Users {
         let mut models = self.credentials.values().take(MODELS_MAX);
         let model = models.nth(number % self.credentials.len().clamp(1, MODELS_MAX));
         let model = model.and_then(|of_user| of_user.get(&hash));
-        Credential::of_nobody(&secret, name, model)
+        Credential::for_unknown_user(&secret, name, model)
     }
 }
 
-/// The text of a file after some changes. All other lines stay as they are.
+/// Applies `changes` to the text of a users file, preserving unrelated lines.
 #[must_use]
 pub fn changed_users(text: &str, changes: &[UserChange]) -> String {
     let is_kept = |text: &&str| match line(text.trim()) {
@@ -229,7 +233,8 @@ mod tests {
         assert!(text.starts_with("# our users\n\n"));
     }
 
-    /// Release 0.2.0 gave each user a random count of iterations.
+    /// Checks that an unknown user's fake credential is stable and has a real user's iteration
+    /// count. The count can vary, because release 0.2.0 chose a random one for each user.
     #[test]
     fn a_user_who_is_not_there_looks_like_one_who_is() {
         let credential = Credential::of_salted(Hash::Sha256, b"x", b"salt", 5000);

@@ -1,5 +1,5 @@
-//! Decides whether a request is allowed. The table of APIs names the usual right of each request,
-//! and the exceptions are here.
+//! Maps requests to required permissions. The API table gives the defaults, and this module adds
+//! the exceptions.
 
 use crate::node::rules::Rights;
 use quorate_raft::NodeId;
@@ -7,26 +7,26 @@ use quorate_wire::describe_configs::TOPIC_RESOURCE;
 use quorate_wire::right::{Operation, Resource, Right};
 use quorate_wire::{ApiKey, ApiRequest, ListenerKind};
 
-/// The right that a request to node `own` needs, if it needs one.
-fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Right> {
+/// Returns the permission that a request requires, if any. `own` is the receiving node.
+fn required_permission(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Right> {
     let cluster = |operation| Some((Resource::Cluster, operation));
     match request {
         // Replicas read from controller listeners.
         ApiRequest::Fetch(_) if kind == ListenerKind::Controller => {
             cluster(Operation::ClusterAction)
         }
-        // Java's admin client begins with it, and Kafka's brokers ask for no right.
+        // Java's admin client sends this first, and Kafka brokers require no permission for it.
         ApiRequest::DescribeCluster(_) if kind == ListenerKind::Client => None,
         ApiRequest::DescribeUserScramCredentials(request)
             if request.wants_files && !request.wants_status =>
         {
             cluster(Operation::ClusterAction)
         }
-        // With this right, a user can set any password anyway.
+        // This exposes credentials, but a user with ALTER can set any password anyway.
         ApiRequest::DescribeUserScramCredentials(request) if request.wants_tables => {
             cluster(Operation::Alter)
         }
-        // A node passes the change of a client on, and that client's rights are checked too.
+        // A change forwarded by a node. The original client is authorized separately.
         ApiRequest::CreateAcls(_)
         | ApiRequest::DeleteAcls(_)
         | ApiRequest::AlterUserScramCredentials(_)
@@ -34,7 +34,7 @@ fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Righ
         {
             cluster(Operation::ClusterAction)
         }
-        // A leader that is told to resign. Other voters speak of themselves.
+        // Naming the receiver as leader asks it to resign. A resigning peer names itself.
         ApiRequest::EndQuorumEpoch(request)
             if (request.topics.iter())
                 .flat_map(|topic| &topic.partitions)
@@ -46,8 +46,8 @@ fn need_of(kind: ListenerKind, request: &ApiRequest, own: NodeId) -> Option<Righ
     }
 }
 
-/// Nodes send these requests for their clients and for themselves. A request that names its sender
-/// also needs the rights of that sender.
+/// APIs that nodes may call with CLUSTER_ACTION alone. If a request is forwarded for a client, that
+/// client is authorized too.
 const FROM_NODES: [ApiKey; 5] = [
     ApiKey::AddRaftVoter,
     ApiKey::RemoveRaftVoter,
@@ -56,8 +56,8 @@ const FROM_NODES: [ApiKey; 5] = [
     ApiKey::DescribeCluster,
 ];
 
-/// The right that a request to node `own` needs, if it is not among `rights`.
-pub(super) fn missing_right(
+/// Returns a permission that the request requires and `rights` lacks. `own` is the receiving node.
+pub(super) fn missing_permission(
     kind: ListenerKind,
     request: &ApiRequest,
     own: NodeId,
@@ -74,7 +74,7 @@ pub(super) fn missing_right(
             let mut needs = resources.map(|resource| (resource, Operation::DescribeConfigs));
             needs.find(is_missing)
         }
-        _ => need_of(kind, request, own).filter(is_missing),
+        _ => required_permission(kind, request, own).filter(is_missing),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Changes of users and rules that an administrator asks for.
+//! Converts admin requests into changes to users and ACL rules.
 
 use super::unswitched::missing::FileSet;
 use crate::SecurityError;
@@ -13,35 +13,36 @@ use quorate_wire::alter_user_scram_credentials::{
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::right::Operation;
 
-/// Numbers of Kafka's protocol.
+/// Kafka's ACL resource type for the cluster.
 pub const CLUSTER: i8 = 4;
-/// A topic.
+/// Kafka's ACL resource type for a topic.
 pub const TOPIC: i8 = 2;
-/// The name stands for itself.
+/// Kafka's ACL pattern type for an exact name.
 pub const LITERAL: i8 = 3;
-/// The name is the beginning of others.
+/// Kafka's ACL pattern type for a name prefix.
 pub const PREFIXED: i8 = 4;
-/// What a rule forbids.
+/// Kafka's ACL permission type for a deny rule.
 pub const DENY: i8 = 2;
-/// What a rule allows.
+/// Kafka's ACL permission type for an allow rule.
 pub const ALLOW: i8 = 3;
-/// Kafka's name of the resource CLUSTER.
+/// Kafka's fixed name for the cluster resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// As in Kafka. A login by PLAIN hashes the password as often.
+/// The maximum PBKDF2 iteration count of a new credential, as in Kafka. It bounds the cost of a
+/// PLAIN login.
 const ITERATIONS_MAX: u32 = 16_384;
 
-/// What is to be changed in the files of a node.
+/// A change to a node's users file or ACL file.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Users.
+    /// Credentials to set or remove.
     Users(Vec<UserChange>),
     /// Rules to add, and rules to remove.
     Rules(Vec<Rule>, Vec<Rule>),
 }
 
 impl Change {
-    /// Whether it changes one of these files.
+    /// Returns whether the change affects one of `files`.
     pub(super) fn is_in(&self, files: FileSet) -> bool {
         match self {
             Self::Users(_) => files.users,
@@ -51,10 +52,10 @@ impl Change {
 }
 
 impl Rule {
-    /// The rule of a request.
+    /// Converts an entry of a CreateAcls request into a rule.
     ///
     /// # Errors
-    /// There are no such rules here.
+    /// Fails if an ACL file cannot represent the rule.
     pub fn from_wire(wire: &AclCreation) -> Result<Self, SecurityError> {
         let fault = |what: &str| SecurityError::new(format!("the rule has an unknown {what}"));
         let name = wire.resource_name.clone();
@@ -63,7 +64,11 @@ impl Rule {
             host => Some(host.parse().map_err(|_| fault("host"))?),
         };
         let rule = Self {
-            is_deny: wire.permission_type == DENY,
+            is_deny: match wire.permission_type {
+                DENY => true,
+                ALLOW => false,
+                _ => return Err(fault("permission type")),
+            },
             operation: Operation::of_code(wire.operation).ok_or_else(|| fault("operation"))?,
             pattern: match (wire.resource_type, wire.resource_pattern_type) {
                 (CLUSTER, _) => Pattern::Cluster,
@@ -74,7 +79,7 @@ impl Rule {
             host,
             principal: wire.principal.clone(),
         };
-        // It becomes a line of a file.
+        // The rule must survive a round trip through the file format.
         let line = parse_rules(&rule.to_string());
         match line.is_ok_and(|rules| rules == [rule.clone()]) {
             true => Ok(rule),
@@ -82,7 +87,7 @@ impl Rule {
         }
     }
 
-    /// The rule as it stands in a request.
+    /// Converts the rule into an entry of a CreateAcls request.
     #[must_use]
     pub fn to_wire(&self) -> AclCreation {
         let (resource_type, name, pattern_type) = match &self.pattern {
@@ -102,10 +107,10 @@ impl Rule {
     }
 }
 
-/// The changes of users in a request.
+/// Extracts the credential changes from a request.
 ///
 /// # Errors
-/// There is no such mechanism, or nobody can have such a name or credential.
+/// Fails on an unknown mechanism, or an invalid name or credential.
 pub fn user_changes(
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<Vec<UserChange>, SecurityError> {
@@ -114,7 +119,7 @@ pub fn user_changes(
     all.map(|one| one.map_err(|(_, error)| error)).collect()
 }
 
-/// A fault in the change of a user, with Kafka's code for it.
+/// The Kafka error code and reason for rejecting a credential change.
 type UserFault = (ErrorCode, SecurityError);
 
 fn hash_of(code: i8) -> Result<Hash, UserFault> {
@@ -151,7 +156,8 @@ pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, UserFa
     Ok(UserChange::Set(name, hash, credential))
 }
 
-/// Whether `quorate user` or `quorate acl` sends a change, also that of an older release.
+/// Returns whether the request was sent by the `quorate user` or `quorate acl` command. Older
+/// releases of these commands are recognized too.
 pub(super) fn is_from_command(request: &ApiRequest) -> bool {
     is_for_this_node(request)
         || match request {
@@ -162,8 +168,8 @@ pub(super) fn is_from_command(request: &ApiRequest) -> bool {
         }
 }
 
-/// Whether a request changes the files of this node only, as `quorate user` and `quorate acl` ask
-/// for. Other tools expect that one request changes the whole cluster.
+/// Returns whether the request targets only this node's files, as sent by `quorate user` and
+/// `quorate acl`. Other tools expect a request to change the whole cluster.
 #[must_use]
 pub fn is_for_this_node(request: &ApiRequest) -> bool {
     match request {
@@ -171,5 +177,21 @@ pub fn is_for_this_node(request: &ApiRequest) -> bool {
         ApiRequest::DeleteAcls(request) => request.for_this_node,
         ApiRequest::AlterUserScramCredentials(request) => request.for_this_node,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_that_neither_allows_nor_denies_is_refused() {
+        let mut wire = parse_rules("deny READ topic * bob").unwrap()[0].to_wire();
+        for permission_type in i8::MIN..=i8::MAX {
+            wire.permission_type = permission_type;
+            let stored = Rule::from_wire(&wire).map(|rule| rule.to_wire());
+            let is_known = [ALLOW, DENY].contains(&permission_type);
+            assert_eq!(stored.ok(), is_known.then(|| wire.clone()));
+        }
     }
 }

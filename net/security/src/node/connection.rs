@@ -1,7 +1,12 @@
-//! The security of an accepted connection: how its bytes come, who its principal is, and what that
-//! principal may do.
+//! Authorizes the requests of an accepted connection.
+//!
+//! The principal comes from the SASL login, or else from the client certificate, or is anonymous.
+//! Its permissions are cached with the generation of the security state. When the generation
+//! changes, the certificate, user and permissions are checked again, and the connection is closed
+//! if it is no longer admitted. A forwarded request must be allowed for both the forwarding node
+//! and the original client.
 
-use super::authorizer::missing_right;
+use super::authorizer::missing_permission;
 use super::guard::Gate;
 use super::logged::lists::Listed;
 use super::reloader::Written;
@@ -17,62 +22,64 @@ use quorate_wire::right::{Operation, Resource};
 use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, RequestSender};
 use std::net::IpAddr;
 
-/// What becomes of a request.
+/// The outcome of authorizing a request.
 #[derive(Debug)]
 pub enum Verdict {
-    /// It is served.
+    /// Pass the request on to its handler.
     Pass,
-    /// It gets this response, and nothing is done.
+    /// Send this response instead of passing the request to its handler.
     Answer(Box<ApiResponse>),
-    /// The connection is closed. The reason is for the log.
+    /// Close the connection, and log the reason if there is one.
     HangUp(Option<SecurityError>),
 }
 
-/// Work of another thread, for which a [`Verdict::Answer`] must wait.
+/// A background job that must finish before a [`Verdict::Answer`] is sent.
 #[doc(hidden)]
 pub enum Pending {
-    /// The response holds only if the change of a file is written.
+    /// A file update. The prepared response is sent only if the write succeeds.
     Change(Written),
-    /// The response holds only if the list is never made.
+    /// A job that lists users or ACL rules. If the job is dropped, the client gets the "busy" error
+    /// response that was prepared in advance.
     List(Listed),
 }
 
-/// The security of one connection. By default nothing is encrypted, and everybody may do
-/// everything.
+/// The security state of one connection. The default is plaintext with all requests allowed.
 #[derive(Default)]
 pub struct ConnectionSecurity {
-    /// Its bytes.
+    /// The plaintext or TLS transport.
     pub channel: Channel,
-    known: Option<Box<Known>>,
+    known: Option<Box<Session>>,
 }
 
-/// What is known of a connection to a guarded listener.
-struct Known {
+/// The identity and cached permissions of a connection to a secured listener.
+struct Session {
     gate: Gate,
     host: IpAddr,
     principal: Option<Principal>,
     rights: Rights,
-    /// The generation of the rules that gave these rights.
+    /// The version number of the node's security state at the time `rights` was computed.
     generation: u64,
-    /// The node behind the connection.
+    /// The peer's node ID, if it has identified itself as a node.
     node: Option<NodeId>,
-    /// When the client must log in again.
+    /// The deadline for reauthentication.
     until: Option<Instant>,
     logins: u32,
-    /// Tells the user of its login from an earlier one with the same name.
+    /// The log offset at which the authenticated user was created. It is used to detect that the
+    /// user has been deleted and recreated.
     since: Option<i64>,
-    /// The work that the response to the last request waits for.
+    /// The background job that the latest response is waiting for.
     pending: Option<Pending>,
 }
 
 impl ConnectionSecurity {
-    /// A client connects from `host`, and has to log in if the listener asks for it.
+    /// Creates the security state for a new connection from `host`, and a SASL state if the
+    /// listener requires a login.
     ///
     /// # Errors
-    /// TLS cannot be set up.
+    /// Fails if TLS cannot be set up, or if the node is refusing clients.
     pub fn enter(gate: &Gate, host: IpAddr) -> Result<(Self, Option<Login>), SecurityError> {
         let (channel, login) = gate.open()?;
-        let known = Known {
+        let known = Session {
             gate: gate.clone(),
             host,
             principal: None,
@@ -88,7 +95,7 @@ impl ConnectionSecurity {
         Ok((Self { channel, known }, login))
     }
 
-    /// Whether a request may be served.
+    /// Decides whether to serve a request, respond to it directly, or close the connection.
     #[doc(hidden)]
     pub fn authorize(
         &mut self,
@@ -105,28 +112,32 @@ impl ConnectionSecurity {
         }
     }
 
-    /// Checks that the certificates, users and rules of now still allow this connection.
+    /// Revalidates the connection against the current certificates, users and ACL rules.
     ///
     /// # Errors
-    /// The connection must be closed.
+    /// Fails if the connection must be closed.
     #[doc(hidden)]
     pub fn review(&mut self, login: Option<&Login>) -> Result<(), SecurityError> {
         match &mut self.known {
-            Some(known) if self.channel.is_open() => known.learn_who(&mut self.channel, login),
+            Some(known) if self.channel.is_open() => {
+                known.refresh_permissions(&mut self.channel, login)
+            }
             _ => Ok(()),
         }
     }
 
-    /// Whether [`Self::review`] has something to do. It waits for the end of a handshake, which
-    /// uses the trust with which it began.
+    /// Returns whether the node's security state has changed since the last [`Self::review`].
+    ///
+    /// Always returns `false` during a TLS handshake, because a handshake keeps the trust store
+    /// that it started with.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_review(&self) -> bool {
-        let is_behind = |known: &Known| known.generation != known.gate.guard.generation();
+        let is_behind = |known: &Session| known.generation != known.gate.guard.generation();
         self.known.as_deref().is_some_and(is_behind) && self.channel.is_open()
     }
 
-    /// The listener and the rights, as of the last request.
+    /// Returns the connection's listener and permissions as of the last check.
     #[doc(hidden)]
     #[must_use]
     pub fn access(&self) -> Access {
@@ -141,14 +152,14 @@ impl ConnectionSecurity {
             })
     }
 
-    /// Whether the other end may say which node it is.
+    /// Returns whether the peer is authorized to identify itself as a node.
     #[doc(hidden)]
     #[must_use]
     pub fn speaks_for_node(&self) -> bool {
-        self.known.as_deref().is_none_or(Known::speaks_for_node)
+        self.known.as_deref().is_none_or(Session::speaks_for_node)
     }
 
-    /// The principal of a client, for a request that is passed on to the leader.
+    /// Returns the client identity to attach to a request that is forwarded to the leader.
     #[doc(hidden)]
     #[must_use]
     pub fn sender(&self) -> Option<RequestSender> {
@@ -162,7 +173,8 @@ impl ConnectionSecurity {
         })
     }
 
-    /// Whether a client may not read by the rules of now. Its Fetch may have waited for long.
+    /// Returns whether this client now lacks the READ permission on the topic. The permission may
+    /// have been revoked while the client's Fetch was waiting.
     #[doc(hidden)]
     #[must_use]
     pub fn has_lost_read(&self) -> bool {
@@ -178,7 +190,7 @@ impl ConnectionSecurity {
         })
     }
 
-    /// The list without the groups that the client may not see.
+    /// Returns `list` without the groups that the client may not describe.
     #[doc(hidden)]
     #[must_use]
     pub fn visible_groups(&self, list: &ListGroupsResponse) -> ApiResponse {
@@ -192,7 +204,10 @@ impl ConnectionSecurity {
         list.into()
     }
 
-    /// The response to a backup that would leave the log's users and rules out without saying so.
+    /// Builds the error response to a backup request from a `quorate` command older than 0.4.0.
+    ///
+    /// Such a backup would silently omit the users and ACL rules stored in the log. Returns `None`
+    /// if the log does not store them.
     #[doc(hidden)]
     #[must_use]
     pub fn refuse_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
@@ -207,7 +222,7 @@ impl ConnectionSecurity {
         Some(&self.known.as_ref()?.gate)
     }
 
-    /// The last [`Verdict::Answer`] must wait for this.
+    /// Takes the background job that the last [`Verdict::Answer`] must wait for.
     #[doc(hidden)]
     pub fn take_pending(&mut self) -> Option<Pending> {
         self.known.as_mut()?.pending.take()
@@ -220,14 +235,15 @@ impl ConnectionSecurity {
         }
     }
 
-    /// Starts the time for which a login counts, if there was one.
+    /// Restarts the session lifetime if the client has authenticated since the last call.
     pub fn note_login(&mut self, now: Instant, login: Option<&Login>) {
         if let Some(known) = &mut self.known {
             known.note_login(now, login);
         }
     }
 
-    /// Whether the peer need not log in, since it has come without encryption and may still do so.
+    /// Returns whether the peer is exempt from SASL because it uses plaintext during a migration to
+    /// TLS.
     #[must_use]
     pub fn is_excused(&self) -> bool {
         let known = self.known.as_ref();
@@ -244,7 +260,7 @@ fn principal_of_sender(sender: &RequestSender) -> Principal {
     }
 }
 
-impl Known {
+impl Session {
     fn is_client(&self) -> bool {
         self.gate.listener().kind == ListenerKind::Client
     }
@@ -262,7 +278,7 @@ impl Known {
         version: i16,
     ) -> Result<Verdict, SecurityError> {
         self.note_login(now, login);
-        self.learn_who(channel, login)?;
+        self.refresh_permissions(channel, login)?;
         if self.until.is_some_and(|until| now >= until) {
             return Err(SecurityError::new(
                 "its login has expired (connections.max.reauth.ms), and it did not log in again",
@@ -301,7 +317,7 @@ impl Known {
             }
             request => {
                 guard.check_may_list(request)?;
-                // A node that passes a request on speaks for its client.
+                // A forwarded request acts on behalf of the original client.
                 let passed = request.sender().last().filter(|_| !self.is_client());
                 let passed = passed.map(principal_of_sender);
                 if let Some(sender) = passed.as_ref().or(self.principal.as_ref())
@@ -316,16 +332,22 @@ impl Known {
         Ok(Verdict::Pass)
     }
 
-    /// Checks the rights of this connection, and those of the client that a node speaks for.
+    /// Returns whether this connection's principal may send the request. For a forwarded request,
+    /// the original client must have the permission too.
     fn is_allowed(&self, now: Instant, request: &ApiRequest) -> bool {
         let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
         let Some(principal) = &self.principal else {
             return matches!(request, ApiRequest::ApiVersions(_));
         };
         let check = |request: &ApiRequest, kind, sender: (&Principal, IpAddr), rights| {
-            let of_group = || Some((Resource::Topic, guard.missing_group_right(sender, request)?));
+            let of_group = || {
+                Some((
+                    Resource::Topic,
+                    guard.missing_group_permission(sender, request)?,
+                ))
+            };
             let missing =
-                missing_right(kind, request, guard.settings.node_id, rights).or_else(of_group);
+                missing_permission(kind, request, guard.settings.node_id, rights).or_else(of_group);
             // Every client asks for metadata to find the nodes.
             let is_probe = matches!(request, ApiRequest::Metadata(asked)
                 if asked.topics.as_ref().is_none_or(Vec::is_empty));
@@ -358,8 +380,8 @@ impl Known {
         }
     }
 
-    /// Finds out who the principal is, and what it may do by the rules of now.
-    fn learn_who(
+    /// Resolves the principal, and refreshes its permissions if the security state has changed.
+    fn refresh_permissions(
         &mut self,
         channel: &mut Channel,
         login: Option<&Login>,

@@ -1,7 +1,13 @@
-//! The security of a node: what its listeners ask for, who may do what, and how it reaches others.
+//! The security state of a node: listener configuration, access control and peer credentials.
 //!
-//! All loops share one [`Guard`]. Its files can change while the node runs; `reloader.rs` reads
-//! them again. A connection ends when its certificate is no longer trusted. Rules count at once.
+//! All event loops share one [`Guard`]. It holds two immutable snapshots that are swapped
+//! atomically: a `State` loaded from files by `reloader.rs`, and a `View` of the users and ACL
+//! rules in the log. Each swap increments a generation counter, which makes connections revalidate
+//! themselves. So new rules apply to open connections, and a connection is closed when its
+//! certificate is no longer trusted.
+//!
+//! The guard also records the listeners, principals and checksums that peers report. It uses them
+//! to detect configuration drift and to reject changes that would lock out a voter.
 
 mod addresses;
 mod denials;
@@ -13,7 +19,7 @@ use super::logged::view::View;
 use super::restored::finish_restore;
 use super::rules::Rule;
 use super::state::{KnownVoter, State, Voters, authorizer_checksum};
-use super::unswitched::missing::{FileSet, LOADED_NAME, Missing, Standing};
+use super::unswitched::missing::{FileSet, LOADED_NAME, LockoutStatus, Missing};
 use crate::SecurityError;
 use crate::client::ClientSecurity;
 use crate::login::users::UserChange;
@@ -34,48 +40,50 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Two nodes may differ for so long: their files do not change at the same moment.
+/// How long the security settings of two nodes may differ before a problem is reported. Brief
+/// differences are normal, because the nodes' files are not updated simultaneously.
 const DIFFERENCE_MS: u64 = 60_000;
 
-/// What connections tell of other nodes.
+/// Mutable state about peers and about the health of this node's security files.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     /// The client listeners of the other nodes.
     addresses: BTreeMap<NodeId, Vec<LeaderEndpoint>>,
-    /// Under which name and from where a node connects.
+    /// The principal and source address of each node that has connected.
     nodes: BTreeMap<NodeId, (Principal, IpAddr)>,
     pub(super) voters: Vec<NodeId>,
-    /// Since when a node has other users or rules.
+    /// When each node was first seen with different users or ACL rules.
     differs_since: BTreeMap<NodeId, Instant>,
     pub(super) missing: Missing,
-    pub(super) standing: Standing,
-    /// Why the last load has left a file out.
+    pub(super) lockout_status: LockoutStatus,
+    /// The first error from the last reload.
     file_fault: Option<String>,
-    /// How the files differ from the log.
+    /// A description of how the security files differ from the log.
     notice: Option<String>,
 }
 
-/// A change, and where the result goes when it is written and counts.
-pub(super) type Order = (Change, SyncSender<Result<(), SecurityError>>);
+/// A queued file change, with the channel that receives the result once the change is in effect.
+pub(super) type QueuedChange = (Change, SyncSender<Result<(), SecurityError>>);
 
-/// The security of a node.
+/// A node's TLS, authentication and authorization state, shared by all event loops.
 pub struct Guard {
     pub(super) settings: NodeSettings,
     #[doc(hidden)]
     pub authorizer_checksum: i64,
-    /// An earlier run of this node has heard that users and rules are in the log.
+    /// Whether a previous run of this node recorded that users and ACL rules are stored in the log.
     #[doc(hidden)]
     pub knew_of_switch: bool,
     pub(super) state: ArcSwap<State>,
-    /// It has the certificates of the newest state, also in the clients that use it.
+    /// The settings for connecting to peers. A reload updates the certificates of all clones.
     peers: ClientSecurity,
     pub(super) view: ArcSwap<View>,
     pub(super) rules_at_switch: ArcSwap<BTreeSet<Rule>>,
-    /// Rises with each new state or view, and when the node is locked or opened.
+    /// The version number of the security state. It increases when the files are reloaded, when the
+    /// log's users or ACL rules change, and when the node starts or stops refusing clients.
     generation: AtomicU64,
-    seen: Mutex<Seen>,
-    pub(super) changes: Mutex<Option<SyncSender<Order>>>,
-    /// Where the node notes which files it has loaded.
+    seen: Mutex<Observations>,
+    pub(super) changes: Mutex<Option<SyncSender<QueuedChange>>>,
+    /// The directory in which the node records which security files it has loaded.
     pub(super) data_dir: Option<PathBuf>,
     pub(super) is_locked: AtomicBool,
     denials: denials::Denials,
@@ -83,11 +91,10 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// Reads the files that `settings` names. A node remembers in its `data_dir` which files it has
-    /// loaded.
+    /// Loads the files named in `settings`, and records in `data_dir` which ones were loaded.
     ///
     /// # Errors
-    /// A setting or a file is wrong, or the rules would deny this node to take part.
+    /// Fails if a setting or file is invalid, or if the ACL rules deny this node CLUSTER_ACTION.
     #[doc(hidden)]
     pub fn load(
         settings: NodeSettings,
@@ -143,7 +150,7 @@ impl Guard {
         Ok(Arc::new(guard))
     }
 
-    /// The gates of all listeners of a kind, in the order of the configuration.
+    /// Returns a handle for each listener of the given kind, in configuration order.
     #[must_use]
     pub fn gates(self: &Arc<Self>, kind: ListenerKind) -> Vec<Gate> {
         let listeners = self.settings.listeners.iter().enumerate();
@@ -161,12 +168,13 @@ impl Guard {
         self.state.load_full()
     }
 
-    /// Counts new states.
+    /// Returns a counter that increases whenever the security state changes.
     pub(super) fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Reads the files again. What is wrong stays as it was, and is told.
+    /// Reloads the certificates, users and ACL rules from their files, and returns any errors. If
+    /// one of the three fails to load, its previous version stays in use.
     #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
         let (known, view) = (&self.known_voters(), self.view.load_full());
@@ -181,12 +189,13 @@ impl Guard {
         faults
     }
 
-    /// Has each connection checked again. Returns the new generation.
+    /// Increments the version number of the security state and returns the new value. This forces
+    /// all connections to be revalidated.
     pub(super) fn raise_generation(&self) -> u64 {
         self.generation.fetch_add(1, Ordering::AcqRel) + 1
     }
 
-    /// Why a file of this node does not count as it is: it is faulty, or the log says otherwise.
+    /// Returns why a security file is not in effect: it is invalid, or it disagrees with the log.
     #[doc(hidden)]
     #[must_use]
     pub fn load_fault(&self) -> Option<String> {
@@ -200,7 +209,7 @@ impl Guard {
         }
     }
 
-    /// Why the node still uses an earlier state of a file, if it does.
+    /// Returns the reload error that keeps an older version of a file in use, if any.
     pub(super) fn file_fault(&self) -> Option<String> {
         let fault = self.seen().file_fault.clone()?;
         Some(format!(
@@ -208,7 +217,7 @@ impl Guard {
         ))
     }
 
-    /// Why no client accepts a listener of this node any more, if its certificate has ended.
+    /// Returns an error message if a listener's certificate has expired.
     #[doc(hidden)]
     #[must_use]
     pub fn expiry_fault(&self) -> Option<String> {
@@ -219,29 +228,30 @@ impl Guard {
         ))
     }
 
-    /// Whether a file of rules may have this text.
+    /// Validates `text` as the new contents of the ACL file.
     pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
         let (known, logged) = (&self.known_voters(), None);
         (self.state()).check_rules(&self.settings, text, Voters { known, logged })
     }
 
-    /// Whether the nodes can still log in after this change.
+    /// Rejects a credential change that would prevent nodes from authenticating to each other.
     #[doc(hidden)]
     pub fn check_user_change(&self, change: &UserChange) -> Result<(), SecurityError> {
         (self.state()).check_user_change(&self.settings, change, &self.known_voters())
     }
 
-    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(super) fn seen(&self) -> MutexGuard<'_, Observations> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How this node reaches others. The result follows later changes of its certificates.
+    /// Returns the settings for connecting to peers. They pick up reloaded certificates
+    /// automatically.
     #[must_use]
     pub fn peers(&self) -> ClientSecurity {
         self.peers.clone()
     }
 
-    /// Days until each certificate ends, by listener.
+    /// Returns each TLS listener's name and the days until its certificate expires.
     #[must_use]
     pub fn days_left(&self, now_ms: i64) -> Vec<(String, i64)> {
         let days = |at_s: &i64| (at_s - now_ms / 1000).div_euclid(86_400);
@@ -254,7 +264,10 @@ impl Guard {
             .collect()
     }
 
-    /// A checksum of users and rules; 0 if this node has none. It is 1 if the log has them.
+    /// Returns a checksum of the users and ACL rules in this node's files.
+    ///
+    /// Two values are special: 0 means that the node uses neither users nor rules, and 1 means that
+    /// they are stored in the log.
     #[must_use]
     pub fn checksum(&self) -> i64 {
         match self.is_switched() {
@@ -263,7 +276,7 @@ impl Guard {
         }
     }
 
-    /// Takes the voters of now. Rules must not stop them.
+    /// Records the current voters, so that changes that would lock them out can be rejected.
     pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
         let mut seen = self.seen();
         seen.voters = voters.collect();
@@ -275,7 +288,7 @@ impl Guard {
         self.seen().nodes.insert(node, (principal.clone(), host));
     }
 
-    /// Another node has responded to this node's DescribeCluster.
+    /// Records the checksums and listeners from a peer's DescribeCluster response.
     #[doc(hidden)]
     pub fn on_described(&self, now: Instant, peer: &Peer, response: &DescribeClusterResponse) {
         let (address, checksum) = (peer.endpoint.to_string(), response.security_checksum);
@@ -301,14 +314,14 @@ impl Guard {
         }
     }
 
-    /// Another voter that has never connected, so that its principal is not known.
+    /// Returns another voter whose principal is unknown because it has not connected yet.
     pub(super) fn unknown_voter(&self) -> Option<NodeId> {
         let seen = self.seen();
         let is_unknown = |id: &NodeId| *id != self.settings.node_id && !seen.nodes.contains_key(id);
         seen.voters.iter().copied().find(is_unknown)
     }
 
-    /// Voters that have connected. Rules must not stop them.
+    /// Returns the voters that have connected, with their principals and addresses.
     pub(super) fn known_voters(&self) -> Vec<KnownVoter> {
         let seen = self.seen();
         let nodes = seen.nodes.iter();
@@ -318,8 +331,9 @@ impl Guard {
             .collect()
     }
 
-    /// Another node has told the checksums of its files and of its authorizer's settings. A
-    /// difference that lasts becomes a problem.
+    /// Compares a peer's security configuration with this node's, and reports a problem if they
+    /// keep differing. One checksum covers the users and ACL files, and the other the authorizer
+    /// settings.
     #[doc(hidden)]
     pub fn compare_both(
         &self,
@@ -358,7 +372,7 @@ impl Guard {
     }
 }
 
-/// A listener as its connections see it.
+/// A handle to the security configuration of one listener.
 #[derive(Clone)]
 pub struct Gate {
     #[doc(hidden)]
@@ -367,19 +381,19 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// The settings of the listener.
+    /// Returns the settings of the listener.
     #[must_use]
     pub fn listener(&self) -> &ListenerSettings {
         &self.guard.settings.listeners[self.index]
     }
 
-    /// Whether other nodes may still come without encryption.
+    /// Returns whether this listener still accepts plaintext connections from peers.
     pub(super) fn takes_plain(&self) -> bool {
         let settings = &self.guard.settings;
         settings.takes_plain_peers && self.listener().kind == ListenerKind::Controller
     }
 
-    /// The number of this listener, if it is for clients and not the first such one.
+    /// Returns this listener's index if it is a client listener other than the first.
     pub(super) fn further_listener(&self) -> Option<u16> {
         let mut before = self.guard.settings.listeners[..self.index].iter();
         let is_client = |one: &ListenerSettings| one.kind == ListenerKind::Client;
@@ -387,7 +401,8 @@ impl Gate {
             .then(|| self.index.try_into().expect("each listener has a port"))
     }
 
-    /// This end of a new connection, and the login that it asks for.
+    /// Creates the transport for a new connection, and the SASL state if the listener requires a
+    /// login.
     pub(super) fn open(&self) -> Result<(Channel, Option<Login>), SecurityError> {
         if self.listener().kind == ListenerKind::Client {
             self.guard

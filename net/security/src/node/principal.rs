@@ -1,11 +1,11 @@
-//! The name by which rules know a user, and how people write it in a rule.
+//! Principals and their syntax in ACL rules, including the detection of likely typos.
 
 use crate::tls::certificate::is_keyword;
 
-/// Who has neither a certificate nor a login.
+/// The principal of a client with neither a certificate nor a SASL login.
 pub(crate) const ANONYMOUS: &str = "User:ANONYMOUS";
 
-/// A user, as `User:NAME`.
+/// A client's identity, in the form `User:NAME`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Principal {
@@ -15,7 +15,7 @@ pub struct Principal {
 }
 
 impl Principal {
-    /// The user with this name, which has no prefix.
+    /// Creates a principal from a user name without the `User:` prefix.
     #[doc(hidden)]
     pub fn user(name: &str) -> Self {
         Self {
@@ -38,14 +38,14 @@ impl Principal {
 
 const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’'), ('„', '“')];
 
-/// The text behind `User:`, in any case.
+/// Strips the `User:` prefix, ignoring case.
 fn after_prefix(text: &str) -> Option<&str> {
     let (kind, name) = text.split_once(':')?;
     let is_prefix = kind.trim_end().eq_ignore_ascii_case("user");
     is_prefix.then(|| name.trim_start())
 }
 
-/// The text in quotes, if nothing but a comment follows them.
+/// Returns the contents of a quoted string that is followed by at most a comment.
 fn quoted(text: &str) -> Option<&str> {
     let (inner, close) =
         (QUOTES.iter()).find_map(|(open, close)| Some((text.strip_prefix(*open)?, *close)))?;
@@ -54,14 +54,15 @@ fn quoted(text: &str) -> Option<&str> {
     ends.find(ends_line).map(|at| &inner[..at])
 }
 
-/// A comment begins with `#` after a space. Names of certificates have `#` only after `=` or `\`.
+/// Strips a trailing comment, which starts at a `#` after whitespace. In certificate subjects, `#`
+/// only follows `=` or `\`.
 fn without_comment(text: &str) -> &str {
     let mut marks = text.match_indices('#').map(|(at, _)| at);
     let start = marks.find(|at| text[..*at].ends_with(char::is_whitespace));
     text[..start.unwrap_or(text.len())].trim()
 }
 
-/// Whether `CN = a, O = b` stands for Java's `CN=a,O=b`.
+/// Returns whether `name` is a subject with extra spaces, such as `CN = a, O = b` for `CN=a,O=b`.
 fn is_spaced_subject(name: &str) -> bool {
     let has_key = |part: &str| {
         let key = part.split_once('=').map_or("", |(key, _)| key.trim());
@@ -72,7 +73,8 @@ fn is_spaced_subject(name: &str) -> bool {
     parts.any(|part| part.starts_with(' ') || part.contains(" =") || part.contains("= "))
 }
 
-/// Whether words follow a name. `John Smith` and `CN=a,O=b c` can be names, `eve bob` hardly.
+/// Returns whether `name` appears to have stray words. `John Smith` and `CN=a,O=b c` are plausible
+/// names, but `eve bob` is not.
 fn has_more_words(name: &str) -> bool {
     let is_capitalised = |word: &str| word.starts_with(char::is_uppercase);
     let is_name = match name.contains('=') {
@@ -82,13 +84,13 @@ fn has_more_words(name: &str) -> bool {
     name.contains(char::is_whitespace) && !is_name
 }
 
-/// Whether a name has small letters where this node writes capitals.
+/// Returns whether `name` spells `ANONYMOUS` or `CN=` in the wrong case.
 fn has_wrong_case(name: &str) -> bool {
     let is_anonymous = name.eq_ignore_ascii_case("anonymous") && name != "ANONYMOUS";
     is_anonymous || name.split(',').any(|part| part.starts_with("cn="))
 }
 
-/// Whether a name is meant as a subject, and has a part that no subject here has.
+/// Returns whether `name` looks like a certificate subject but is not in Java's format.
 fn is_foreign_subject(name: &str) -> bool {
     let name = name.replace("\\\\", "_");
     let name = name.replace("\\,", "_").replace("\\+", "_");
@@ -102,9 +104,9 @@ fn is_foreign_subject(name: &str) -> bool {
     name.contains("CN=") && !name.split([',', '+']).all(is_attribute)
 }
 
-/// Why a name without quotes is most likely not the name of anybody. A wrong name in a rule that
-/// denies leaves the node open, so less doubt is enough there.
-fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
+/// Describes the likely typo in an unquoted name, if any. Deny rules are checked more strictly,
+/// because a typo there leaves access open.
+fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
     let is_invisible = |c| {
         matches!(
             c,
@@ -152,10 +154,10 @@ fn slip(name: &str, is_denied: bool) -> Option<&'static str> {
     })
 }
 
-/// The user at the end of a rule, as `User:NAME`. A name in quotes counts as it stands.
+/// Parses the principal at the end of a rule into `User:NAME`. A quoted name is taken literally.
 ///
 /// # Errors
-/// Why the text is most likely not what its author meant.
+/// Fails if the text is malformed or probably a typo.
 pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, String> {
     let named = after_prefix(text);
     let name = match (named.and_then(quoted), quoted(text)) {
@@ -168,7 +170,7 @@ pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, Str
             if kind.is_some_and(|(kind, _)| kind.chars().all(char::is_alphabetic)) {
                 return Err(format!("{whole:?} is not User:NAME. There are only users"));
             }
-            if let Some(slip) = slip(name, is_denied) {
+            if let Some(slip) = likely_typo(name, is_denied) {
                 return Err(format!(
                     "{whole:?} {slip}. If the name is right, write it as User:\"NAME\""
                 ));
@@ -182,7 +184,7 @@ pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, Str
     }
 }
 
-/// The user as [`parse_principal`] reads it: in quotes, if it needs them.
+/// Formats a principal so that [`parse_principal`] reads it back, adding quotes if needed.
 pub(crate) fn written_principal(principal: &str, is_denied: bool) -> String {
     match parse_principal(principal, is_denied).is_ok_and(|read| read == principal) {
         true => principal.to_owned(),

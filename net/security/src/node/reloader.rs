@@ -1,9 +1,12 @@
-//! Keeps the files of a node's security: reads them again when they change, and writes the changes
-//! that administrators ask for. It needs a thread of its own.
+//! Reloads changed security files and writes the changes that administrators request.
+//!
+//! The reloader blocks on file I/O, so it needs its own thread. It polls the files and loads a
+//! change once two consecutive polls agree, to avoid half-written files. Admin changes arrive
+//! through a bounded queue and are acknowledged after they are written and loaded.
 
 use super::change::Change;
-use super::guard::{Guard, Order};
-use super::logged::notices::Notices;
+use super::guard::{Guard, QueuedChange};
+use super::logged::drift::DriftDetector;
 use super::rewrite::{changed, rewrite};
 use super::state::State;
 use crate::SecurityError;
@@ -13,23 +16,25 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// The longest turn. SIGHUP and the note of a lock wait so long at most.
-const TURN: Duration = Duration::from_millis(200);
+/// The longest time that the reloader thread waits per iteration. This bounds how late it handles
+/// SIGHUP or records that a required security file is missing.
+const ITERATION_WAIT: Duration = Duration::from_millis(200);
 
-/// Turns between two looks at the files.
-const CHECK_TURNS: u32 = 10;
+/// The number of idle iterations between polls of the files.
+const POLL_ITERATIONS: u32 = 10;
 
-/// What was wrong is tried again, although no file has changed: a certificate may count by now.
+/// The interval in seconds between retries of a failed reload. A retry can succeed even with
+/// unchanged files, because a certificate's validity period may have begun.
 const RETRY_S: i64 = 30;
 
-/// Changes that may wait.
+/// The capacity of the change queue.
 const CHANGES_MAX: usize = 64;
 
-/// A certificate that ends in so many days is warned of once a day.
+/// The number of days before a certificate expires at which daily warnings start.
 const WARN_DAYS: i64 = 30;
 const DAY_S: i64 = 86_400;
 
-/// Gets the result of a change when it is written and counts.
+/// A handle that receives the result of a file change once it is written and in effect.
 #[doc(hidden)]
 pub struct Written(Mutex<Receiver<Result<(), SecurityError>>>);
 
@@ -38,10 +43,10 @@ impl Written {
         Self(result.into())
     }
 
-    /// The result, once the file is written.
+    /// Returns the result of the write if it has finished.
     ///
     /// # Errors
-    /// It is not written yet, or never will be.
+    /// Fails if the write is still pending or the reloader has stopped.
     pub fn try_recv(&self) -> Result<Result<(), SecurityError>, TryRecvError> {
         self.0
             .lock()
@@ -50,22 +55,22 @@ impl Written {
     }
 }
 
-/// Reads changed files again, and writes changes.
+/// Reloads modified security files and writes requested changes to them.
 pub struct Reloader {
     guard: Arc<Guard>,
-    changes: Receiver<Order>,
-    /// The files at the last look.
+    changes: Receiver<QueuedChange>,
+    /// The file contents at the previous poll.
     seen: Contents,
-    /// What was wrong at the last load, so that it is said once.
+    /// The errors of the previous load, kept to avoid logging them repeatedly.
     faults: Vec<String>,
-    notices: Notices,
-    idle_turns: u32,
+    drift: DriftDetector,
+    idle_iterations: u32,
     loaded_s: i64,
     warned_s: i64,
 }
 
 impl Reloader {
-    /// The reloader of a node.
+    /// Creates a reloader and registers its change queue with `guard`.
     #[must_use]
     pub fn new(guard: Arc<Guard>) -> Self {
         let (sender, changes) = sync_channel(CHANGES_MAX);
@@ -76,17 +81,17 @@ impl Reloader {
             changes,
             seen,
             faults: Vec::new(),
-            notices: Notices::default(),
-            idle_turns: 0,
+            drift: DriftDetector::default(),
+            idle_iterations: 0,
             loaded_s: 0,
             warned_s: 0,
         }
     }
 
-    /// Waits a moment for a change, and looks at the files when it is time.
-    /// `must_load` has it look at once.
+    /// Runs one iteration: waits briefly for a requested change, and polls the files when due.
+    /// `must_load` returns `true` to force a reload.
     pub fn turn(&mut self, must_load: impl Fn() -> bool) {
-        match self.changes.recv_timeout(TURN) {
+        match self.changes.recv_timeout(ITERATION_WAIT) {
             Ok((change, written)) => {
                 let result = self.write(&change);
                 if let Err(error) = &result {
@@ -97,21 +102,25 @@ impl Reloader {
             }
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => {
                 let must_load = must_load();
-                self.idle_turns += 1;
-                if must_load || self.idle_turns == CHECK_TURNS || self.notices.is_due(&self.guard) {
-                    self.idle_turns = 0;
-                    self.look(must_load);
+                self.idle_iterations += 1;
+                if must_load
+                    || self.idle_iterations == POLL_ITERATIONS
+                    || self.drift.is_due(&self.guard)
+                {
+                    self.idle_iterations = 0;
+                    self.poll(must_load);
                 }
             }
         }
         if self.guard.is_locked() {
             self.guard.note_files();
         }
-        self.warn_of_ends();
+        self.warn_of_expiry();
     }
 
-    /// Loads files that have changed, once they stay as they are: somebody may be writing them.
-    fn look(&mut self, must_load: bool) {
+    /// Polls the files, and reloads changed ones once they are stable, since a write may be in
+    /// progress.
+    fn poll(&mut self, must_load: bool) {
         let now = self.guard.state().files.again();
         let is_steady = now == self.seen;
         let has_changed = must_load || (is_steady && now != self.guard.state().files);
@@ -119,7 +128,7 @@ impl Reloader {
         if has_changed || (!self.faults.is_empty() && now_s() - self.loaded_s >= RETRY_S) {
             self.load(has_changed);
         }
-        self.guard.set_notice(self.notices.look(&self.guard));
+        self.guard.set_notice(self.drift.poll(&self.guard));
     }
 
     fn load(&mut self, has_changed: bool) {
@@ -172,7 +181,7 @@ impl Reloader {
         }
     }
 
-    fn warn_of_ends(&mut self) {
+    fn warn_of_expiry(&mut self) {
         let now_s = now_s();
         if now_s - self.warned_s < DAY_S {
             return;

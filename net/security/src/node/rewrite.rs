@@ -1,4 +1,5 @@
-//! Changes a file of users or rules durably. Processes that do it at once take turns.
+//! Atomic, durable updates of the users and ACL files. A directory lock serializes concurrent
+//! processes.
 
 use super::change::Change;
 use super::logged::marker::check_file_counts;
@@ -15,11 +16,11 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 use std::time::Duration;
 
-/// How often and how soon a folder is tried that another process has locked.
+/// The maximum number of attempts to lock the directory.
 const LOCK_TRIES: usize = 2_000;
 const LOCK_PAUSE: Duration = Duration::from_millis(5);
 
-/// The text of a file after a change, if all of it is right then.
+/// Applies `change` to a file's text and validates the result.
 pub(super) fn changed(text: &str, change: &Change) -> Result<String, SecurityError> {
     match change {
         Change::Users(changes) => {
@@ -33,7 +34,7 @@ pub(super) fn changed(text: &str, change: &Change) -> Result<String, SecurityErr
     }
 }
 
-/// The first user or rule that a change removes, and that the text does not have.
+/// Returns the first user or rule that `change` removes but `text` does not contain.
 fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, SecurityError> {
     Ok(match change {
         Change::Users(changes) => {
@@ -54,15 +55,15 @@ fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, Security
     })
 }
 
-/// Changes a file of users or rules, and makes it if need be.
+/// Applies a change to a users or ACL file, creating the file if needed.
 ///
 /// # Errors
-/// It cannot be read or written, has a wrong line, or lacks what is to be removed. Or it is
-/// missing from a data directory whose node has loaded it before. Or that node would not obey the
-/// change, because its log has the users and rules.
+/// Fails on an I/O error, an invalid line, or the removal of an unknown entry. Also fails if a
+/// previously loaded file is missing, or if the node would ignore the change because its log holds
+/// the users and rules.
 pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
-    check_file_counts(folder_of(path), change).map_err(|error| error.at(path.display()))?;
-    let loaded = FileSet::loaded_in(folder_of(path));
+    check_file_counts(directory_of(path), change).map_err(|error| error.at(path.display()))?;
+    let loaded = FileSet::loaded_in(directory_of(path));
     // A node compares this time with that of the user's last change in the log.
     let times = match change {
         Change::Users(changes) => time_lines(changes, now_ms()),
@@ -78,10 +79,10 @@ pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
     })
 }
 
-/// Gives a file of users or rules this text, and makes it if need be. Whether it has changed.
+/// Writes `text` to a users or ACL file, creating it if needed. Returns whether the file changed.
 ///
 /// # Errors
-/// It cannot be written. Or it has other entries, and `may_replace` is not set.
+/// Fails on an I/O error, or if the file has other contents and `may_replace` is not set.
 #[doc(hidden)]
 pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, SecurityError> {
     let mut is_new = !path.exists();
@@ -97,16 +98,16 @@ pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, 
     Ok(is_new)
 }
 
-/// Replaces the text of a file durably, or leaves it as it is.
+/// Atomically and durably replaces a file's text with the result of `change`.
 pub(super) fn rewrite(
     path: &Path,
     must_exist: bool,
     change: impl FnOnce(&str) -> Result<String, SecurityError>,
 ) -> Result<(), SecurityError> {
-    // A link leads to the file that is meant.
+    // Follow symlinks, so that the target is replaced rather than the link.
     let place = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let failed = |error: io::Error| SecurityError::new(error.to_string());
-    let rewritten = lock(folder_of(&place)).map_err(failed).and_then(|_lock| {
+    let rewritten = lock(directory_of(&place)).map_err(failed).and_then(|_lock| {
         let text = match fs::read(&place) {
             Ok(bytes) => text_of(&bytes),
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
@@ -123,12 +124,12 @@ pub(super) fn rewrite(
     rewritten.map_err(|error| error.at(path.display()))
 }
 
-fn folder_of(path: &Path) -> &Path {
+fn directory_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|one| !one.as_os_str().is_empty());
     parent.unwrap_or(Path::new("."))
 }
 
-/// The lock is on the folder, because each change puts another file in the place of the old one.
+/// Locks a directory. Locking the file would not work, because each update replaces it.
 #[allow(clippy::disallowed_methods)] // a command, or the reloader's own thread
 fn lock(folder: &Path) -> io::Result<File> {
     let opened = File::open(folder)?;
@@ -144,15 +145,15 @@ fn lock(folder: &Path) -> io::Result<File> {
     ))
 }
 
-/// Puts a new file in the place of one, whose owner and rights it gets. One that was not there is
-/// for its owner alone.
+/// Atomically replaces a file, keeping its mode and, if possible, its owner. A new file gets
+/// mode 0600.
 pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     let rights = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         rights => Some(rights?),
     };
     replace_file(&FileDisk, path, |new| {
-        // What a killed process left may be readable for others, or be a link.
+        // A temporary file left by a killed process may be world-readable or a symlink.
         let _ = fs::remove_file(new);
         let mut options = File::options();
         let mut file = options.write(true).create_new(true).mode(0o600).open(new)?;
@@ -161,7 +162,7 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
             file.set_permissions(fs::Permissions::from_mode(rights.mode()))?;
         }
         // A new file belongs to the owner of its folder. Only root may give a file away.
-        let owner = rights.map_or_else(|| fs::metadata(folder_of(path)), Ok)?;
+        let owner = rights.map_or_else(|| fs::metadata(directory_of(path)), Ok)?;
         let _ = fchown(&file, None, Some(owner.gid()));
         let _ = fchown(&file, Some(owner.uid()), None);
         file.sync_all()

@@ -1,9 +1,9 @@
-//! A rule in the terms of Kafka's protocol, borrowed from a file's rule, a request or the log.
-//! Filters and listings work on it.
+//! A borrowed ACL rule in Kafka protocol terms, so that filters and listings work alike on files,
+//! requests and the log.
 
 use super::change::{ALLOW, CLUSTER, CLUSTER_NAME, DENY, LITERAL, PREFIXED, TOPIC};
 use super::principal::written_principal;
-use super::rules::{Pattern, Rule};
+use super::rules::{Pattern, Rule, applies_to_host};
 use quorate_wire::ApiResponse;
 use quorate_wire::create_acls::AclCreation;
 use quorate_wire::delete_acls::{DeleteAclsFilter, DeletedAcl};
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-/// Kafka's number for consumer groups. Only the log has rules for them.
+/// Kafka's ACL resource type for consumer groups. ACL files do not support it.
 pub(super) const GROUP: i8 = 3;
 
-/// Any of them, in a filter.
+/// The wildcard code in an ACL filter.
 const ANY: i8 = 1;
-/// All patterns that cover the name.
+/// The filter pattern type that selects every literal, wildcard or prefix rule matching a name.
 const MATCH: i8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl<'a> From<&'a Rule> for RuleRef<'a> {
     }
 }
 
-/// As a line of a file.
+/// Formats the rule in ACL file syntax.
 impl fmt::Display for RuleRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = if self.is_deny { "deny" } else { "allow" };
@@ -74,7 +74,7 @@ impl fmt::Display for RuleRef<'_> {
 }
 
 impl<'a> RuleRef<'a> {
-    /// The rule of a request or a response, if its numbers and its host are known.
+    /// Converts a protocol ACL entry, or returns `None` if it is invalid or unsupported.
     pub(super) fn of_wire(wire: &'a AclCreation) -> Option<Self> {
         let is_known = [CLUSTER, TOPIC, GROUP].contains(&wire.resource_type)
             && [LITERAL, PREFIXED].contains(&wire.resource_pattern_type)
@@ -101,15 +101,17 @@ impl<'a> RuleRef<'a> {
     }
 
     pub(super) fn is_for_host(&self, host: IpAddr) -> bool {
-        self.host.is_none_or(|own| own == host.to_canonical())
+        applies_to_host(self.host, self.is_deny, host)
     }
 
-    /// Whether it names the right of nodes. The files of the nodes have such rules.
+    /// Returns whether the rule explicitly names CLUSTER_ACTION on the cluster, the permission that
+    /// nodes need.
     pub(super) fn is_for_nodes(&self) -> bool {
         self.resource == CLUSTER && self.operation == Operation::ClusterAction
     }
 
-    /// Whether it gives or takes that right. To give it, ALL is not enough.
+    /// Returns whether the rule allows or denies CLUSTER_ACTION. A rule for ALL can deny it but
+    /// cannot allow it.
     pub(super) fn concerns_nodes(&self) -> bool {
         self.is_for_nodes()
             || self.resource == CLUSTER && self.is_deny && self.operation == Operation::All
@@ -137,7 +139,7 @@ impl<'a> RuleRef<'a> {
     }
 }
 
-/// `Some(None)` stands for all addresses.
+/// Parses an ACL host. Returns `Some(None)` for `*`, and `None` for invalid text.
 fn parse_host(text: &str) -> Option<Option<IpAddr>> {
     match text {
         "*" => Some(None),
@@ -145,20 +147,21 @@ fn parse_host(text: &str) -> Option<Option<IpAddr>> {
     }
 }
 
-/// A rule of a response as a line, also one for a consumer group.
+/// Formats a protocol ACL entry in ACL file syntax, including entries for consumer groups.
 #[doc(hidden)]
 #[must_use]
 pub fn rule_line(wire: &AclCreation) -> Option<String> {
     RuleRef::of_wire(wire).map(|rule| rule.to_string())
 }
 
-/// The rules that a request asks for.
+/// The ACL filter of a DescribeAcls or DeleteAcls request.
 pub(super) struct Filter<'a> {
     resource: i8,
     name: Option<&'a str>,
     pattern: i8,
     pub principal: Option<&'a str>,
-    /// `Some(None)`: a host that no rule can have.
+    /// The host to match. `None` matches any rule, and `Some(None)` is an invalid host that matches
+    /// none.
     host: Option<Option<Option<IpAddr>>>,
     operation: i8,
     permission: i8,
@@ -182,7 +185,7 @@ impl<'a> Filter<'a> {
             && is(self.permission, rule.permission())
     }
 
-    /// The only rule that it can cover, if it leaves nothing open.
+    /// Returns the single rule that the filter can match, if all its fields are specified.
     pub(super) fn exact(&self) -> Option<RuleRef<'a>> {
         let is_closed = self.resource != ANY
             && [LITERAL, PREFIXED].contains(&self.pattern)
@@ -199,7 +202,7 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// Both requests have the same fields.
+/// Implements the conversion to [`Filter`] for request types that share the filter fields.
 macro_rules! filter_of {
     ($($request:ty),*) => {$(
         impl<'a> From<&'a $request> for Filter<'a> {
@@ -220,7 +223,7 @@ macro_rules! filter_of {
 
 filter_of!(DescribeAclsRequest, DeleteAclsFilter);
 
-/// The response that lists these rules. Resources come in the order of their first rules.
+/// Builds a DescribeAcls response, grouping the rules by resource in order of first appearance.
 pub(super) fn describe<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> ApiResponse {
     let mut resources: Vec<DescribedAclResource> = Vec::new();
     let mut places = BTreeMap::new();

@@ -1,9 +1,9 @@
-//! The file of rules: who may do what, from where. Rules count as in Kafka's authorizer.
+//! Parses the ACL file and evaluates its rules as Kafka's authorizer does.
 //!
-//! `allow READ,WRITE topic * User:alice`. The columns are allow or deny, operations, a resource
-//! (`cluster`, `topic`, `topic:NAME` or `topic:PREFIX*`), an address or `*`, and the user. The user
-//! is the rest of the line, so the name may contain spaces. A comment begins with `#`, at the start
-//! of a line or after a space.
+//! A line looks like `allow READ,WRITE topic * User:alice`. The columns are allow or deny,
+//! operations, a resource (`cluster`, `topic`, `topic:NAME` or `topic:PREFIX*`), an address or `*`,
+//! and the user. The user is the rest of the line, so the name may contain spaces. A comment begins
+//! with `#`, at the start of a line or after a space.
 
 use crate::SecurityError;
 use crate::node::principal::{Principal, parse_principal, written_principal};
@@ -11,14 +11,14 @@ use quorate_wire::right::{Operation, Resource};
 use std::fmt;
 use std::net::IpAddr;
 
-/// The resources that a rule is for.
+/// The resources to which an ACL rule applies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pattern {
-    /// The quorum.
+    /// The cluster resource.
     Cluster,
-    /// The topic of this name. `*`: any.
+    /// The topic with this name, or any topic for `*`.
     Topic(String),
-    /// Topics whose names begin so.
+    /// All topics whose names start with this prefix.
     Prefix(String),
 }
 
@@ -57,18 +57,18 @@ impl fmt::Display for Pattern {
     }
 }
 
-/// One rule.
+/// An ACL rule that allows or denies one operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rule {
-    /// Whether it forbids.
+    /// Whether the rule denies the operation instead of allowing it.
     pub is_deny: bool,
-    /// What.
+    /// The operation that is allowed or denied.
     pub operation: Operation,
-    /// To what.
+    /// The resources to which the rule applies.
     pub pattern: Pattern,
-    /// From where; `None` for anywhere.
+    /// The client address to which the rule applies, or `None` for any address.
     pub host: Option<IpAddr>,
-    /// Whom, as `User:NAME`. `User:*`: everybody.
+    /// The principal as `User:NAME`, or `User:*` for all users.
     pub principal: String,
 }
 
@@ -85,18 +85,32 @@ impl fmt::Display for Rule {
 impl Rule {
     pub(super) fn is_for(&self, principal: &Principal, host: IpAddr) -> bool {
         (self.principal == "User:*" || principal.is(&self.principal))
-            && self.host.is_none_or(|own| own == host.to_canonical())
+            && applies_to_host(self.host, self.is_deny, host)
     }
 }
 
-/// The next word of a line and the rest.
+/// Returns whether a rule for the address `named`, or for all addresses, applies to `client`.
+///
+/// The address of a client is unspecified if the connection was reset before the node accepted it.
+/// Its requests can still be read, and they could have come from anywhere. Such a client therefore
+/// matches every deny rule, and only those allow rules that are for all addresses.
+pub(super) fn applies_to_host(named: Option<IpAddr>, is_deny: bool, client: IpAddr) -> bool {
+    let client = client.to_canonical();
+    match named {
+        None => true,
+        Some(_) if client.is_unspecified() => is_deny,
+        Some(named) => named == client,
+    }
+}
+
+/// Splits off the next whitespace-terminated word.
 fn word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim_start();
     let end = text.find(char::is_whitespace)?;
     Some((&text[..end], text[end..].trim_start()))
 }
 
-/// The rules of one line: one for each operation.
+/// Parses a line into one rule per operation.
 fn line(text: &str) -> Result<Vec<Rule>, String> {
     let form = || "it is not allow|deny OPERATION RESOURCE HOST User:NAME".to_owned();
     let (permission, rest) = word(text).ok_or_else(form)?;
@@ -143,10 +157,10 @@ fn is_comment(text: &str) -> bool {
     text.trim().is_empty() || text.trim_start().starts_with('#')
 }
 
-/// The rules in a text.
+/// Parses the text of an ACL file.
 ///
 /// # Errors
-/// The first line that is wrong, by its number.
+/// Reports the number of the first invalid line.
 pub fn parse_rules(text: &str) -> Result<Vec<Rule>, SecurityError> {
     let mut rules = Vec::new();
     for (number, text) in (1..)
@@ -159,7 +173,7 @@ pub fn parse_rules(text: &str) -> Result<Vec<Rule>, SecurityError> {
     Ok(rules)
 }
 
-/// The text of a file with more rules and without others. All other lines stay as they are.
+/// Adds and removes rules in the text of an ACL file, preserving unrelated lines.
 #[must_use]
 pub fn changed_rules(text: &str, added: &[Rule], removed: &[Rule]) -> String {
     let mut lines = Vec::new();
@@ -182,12 +196,12 @@ pub fn changed_rules(text: &str, added: &[Rule], removed: &[Rule]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// Everything that somebody may do.
+/// A set of permissions, with one bit per resource and operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rights(u32);
 
 impl Rights {
-    /// All rights.
+    /// The set of all permissions.
     pub const ALL: Self = Self(u32::MAX);
 
     fn bit(resource: Resource, operation: Operation) -> u32 {
@@ -195,12 +209,13 @@ impl Rights {
         1 << (shift + operation as i8)
     }
 
-    /// The right to an operation. ALL stands for each one.
+    /// Returns the permission for one operation on `resource`. ALL expands to every operation.
     pub(super) fn of(resource: Resource, operation: Operation) -> Self {
         Self::all_where(resource, |each| [each, Operation::All].contains(&operation))
     }
 
-    /// The same with the rights that it includes.
+    /// Returns the permission for an operation together with those it implies, such as DESCRIBE for
+    /// READ.
     pub(super) fn implied(resource: Resource, operation: Operation) -> Self {
         let included = Self::all_where(resource, |each| each.implied_by().contains(&operation));
         included.or(Self::of(resource, operation))
@@ -223,35 +238,35 @@ impl Rights {
         Self(self.0 & !other.0)
     }
 
-    /// Whether this is one of them.
+    /// Returns whether the set permits `operation` on `resource`.
     #[must_use]
     pub fn has(self, resource: Resource, operation: Operation) -> bool {
         self.0 & Self::bit(resource, operation) != 0
     }
 }
 
-/// All rules of a node.
+/// A node's file-based ACL rules and authorizer settings.
 #[derive(Clone, Debug, Default)]
 pub struct Rules {
-    /// Those of the file.
+    /// The rules from the ACL file.
     pub rules: Vec<Rule>,
-    /// `super.users`: whoever may do everything.
+    /// The principals that have all permissions (`super.users`).
     pub super_users: Vec<String>,
-    /// `allow.everyone.if.no.acl.found`
+    /// Whether resources without any rule are open to everyone (`allow.everyone.if.no.acl.found`).
     pub allows_without_rule: bool,
     /// Name of the log's topic.
     pub topic: String,
 }
 
 impl Rules {
-    /// What `principal` may do from `host`.
+    /// Returns the permissions of `principal` when it connects from `host`.
     #[must_use]
     pub fn rights(&self, principal: &str, host: IpAddr) -> Rights {
         let name = principal.to_owned();
         self.rights_of(&Principal { name, former: None }, host)
     }
 
-    /// Refuses a rule that has no effect, if the node is more open for that than its author meant.
+    /// Rejects ineffective rules that would leave more access open than their author intended.
     pub(crate) fn check_effect(&self) -> Result<(), SecurityError> {
         let covers_log = |rule: &Rule| rule.pattern.covers(Resource::Topic, &self.topic);
         let is_log_open = self.allows_without_rule && !self.rules.iter().any(covers_log);
@@ -282,7 +297,7 @@ impl Rules {
         Ok(())
     }
 
-    /// Whether there are rules, and each client has all rights on the cluster all the same.
+    /// Returns whether every client has full cluster permissions even though ACL rules exist.
     pub(crate) fn leaves_cluster_open(&self) -> bool {
         let is_of_topic = |rule: &Rule| rule.pattern != Pattern::Cluster;
         self.allows_without_rule && !self.rules.is_empty() && self.rules.iter().all(is_of_topic)
@@ -317,7 +332,7 @@ impl Rules {
     }
 }
 
-/// A rule that denies wins.
+/// Returns whether the rules allow `operation`. Deny overrides allow.
 fn decide<'a>(
     rules: impl Iterator<Item = &'a Rule>,
     operation: Operation,
@@ -365,6 +380,17 @@ mod tests {
         assert!(may("bob", Operation::Write) && may("eve", Operation::Read));
         assert!(!may("eve", Operation::Write));
         assert!(may("root", Operation::Alter));
+    }
+
+    #[test]
+    fn an_unknown_address_matches_each_deny_rule_and_no_allowed_address() {
+        let rules = rules(
+            "allow READ,WRITE topic * a\ndeny WRITE topic 10.0.0.1 a\nallow ALTER topic 0.0.0.0 a",
+        );
+        let rights = rules.rights("User:a", "0.0.0.0".parse().unwrap());
+        assert!(rights.has(Resource::Topic, Operation::Read));
+        assert!(!rights.has(Resource::Topic, Operation::Write));
+        assert!(!rights.has(Resource::Topic, Operation::Alter));
     }
 
     #[test]

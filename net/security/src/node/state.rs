@@ -1,6 +1,6 @@
-//! What the files of a node say: certificates, users and rules.
+//! Loads and validates a node's certificates, users and ACL rules.
 //!
-//! The three are loaded apart. A fault in one keeps none of the others out.
+//! The three parts are reloaded independently, so an error in one does not block the others.
 
 use super::logged::local::{Local, hosts_of};
 use super::names::NameRules;
@@ -29,42 +29,43 @@ pub(super) const OPEN_CLUSTER: &str = "no rule names the cluster, so \
     allow.everyone.if.no.acl.found lets each client change rules, users and voters. Add a rule \
     such as: allow DESCRIBE cluster * User:*. The nodes then need CLUSTER_ACTION";
 
-/// A voter, its principal, and from where it connects.
+/// A voter's ID, principal and source address.
 pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
 
-/// The voters that have connected, and how they get their right.
+/// The inputs for checking that voters keep the CLUSTER_ACTION permission.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Voters<'a> {
     pub known: &'a [KnownVoter],
-    /// The tables of the log, if they count. Only a rule that names CLUSTER_ACTION gives it then.
+    /// The users and ACL rules in the log, or `None` if the quorum uses files. When the log is
+    /// used, only a rule that explicitly names CLUSTER_ACTION grants that permission.
     pub logged: Option<&'a AccessTables>,
 }
 
-/// What one listener asks for.
-pub(super) struct GateState {
+/// The loaded TLS and SASL configuration of one listener.
+pub(super) struct ListenerState {
     pub(super) tls: Option<Arc<ListenerSide>>,
     pub(super) names: NameRules,
     pub(super) mechanisms: Option<Arc<[Mechanism]>>,
     pub(super) relogin_ms: u64,
 }
 
-/// Everything that needs certificates.
+/// The loaded TLS and SASL configuration of all listeners and of connections to peers.
 #[doc(hidden)]
 pub struct Listeners {
-    pub(super) gates: Vec<GateState>,
-    /// How this node reaches other voters.
+    pub(super) gates: Vec<ListenerState>,
+    /// The settings for connecting to other voters.
     pub(super) peers: ClientSecurity,
-    /// How they know it.
+    /// The principal as which other voters see this node.
     own_principal: Principal,
-    /// Why some would refuse a certificate of this node. Others may still take it.
+    /// A certificate problem that may cause some peers or clients to reject this node.
     pub(super) doubt: Option<SecurityError>,
-    /// When certificates end, in seconds since 1970, by listener.
+    /// Each TLS listener's name and certificate expiry, in Unix seconds.
     pub(super) expiries: Vec<(String, i64)>,
-    /// The same for the authorities that have signed them, by subject.
+    /// The expiry of each issuing CA in Unix seconds, by subject.
     pub authorities: BTreeMap<String, i64>,
 }
 
-/// Everything that comes from files.
+/// An immutable snapshot of the certificates, users and ACL rules loaded from files.
 #[doc(hidden)]
 pub struct State {
     #[doc(hidden)]
@@ -72,19 +73,19 @@ pub struct State {
     users: Loaded<Users>,
     rules: Option<Loaded<Rules>>,
     pub(super) files: Contents,
-    /// Of users and rules; 0 if this node has none.
+    /// A checksum of the users and ACL rules, or 0 if this node uses neither.
     pub(super) checksum: i64,
-    /// Files that the configuration needs, and that are not there.
+    /// The files that the configuration requires but that do not exist.
     pub(super) absent: FileSet,
-    /// There is a file of users, and no listener with a login. A later start may read the file.
+    /// Whether a users file exists although no listener uses SASL. A later start may read it.
     pub(super) has_unread_users: bool,
     pub(super) local: Local,
 }
 
-/// What a file says.
+/// The parsed contents of a file, together with its text.
 struct Loaded<T> {
     value: Arc<T>,
-    /// `None` if there is no file.
+    /// The file's text, or `None` if there is no file.
     text: Option<Arc<str>>,
 }
 
@@ -118,7 +119,10 @@ impl<T> Loaded<T> {
 }
 
 impl State {
-    /// Reads everything, for a node that starts. After the switch, its own right may be in its log.
+    /// Loads the certificates, users and ACL rules from their files at startup.
+    ///
+    /// `is_switched` means that the log stores the users and rules. The ACL file then need not
+    /// grant CLUSTER_ACTION to this node, because the log may grant it.
     pub(super) fn load(settings: &NodeSettings, is_switched: bool) -> Result<Self, SecurityError> {
         let files = Files::default();
         check_super_users(settings)?;
@@ -131,7 +135,8 @@ impl State {
         Ok(Self::of(settings, Arc::new(listeners), users, rules, files))
     }
 
-    /// Reads everything again. What is wrong stays as it is here, and has its reason.
+    /// Reloads the certificates, users and ACL rules, and returns the new state with any errors. If
+    /// one of the three fails to load, its current version is kept.
     pub(super) fn again(
         &self,
         settings: &NodeSettings,
@@ -163,7 +168,7 @@ impl State {
         });
         let rules = pick(&self.rules, rules, &mut faults);
         if check_voters(settings, rules.as_ref(), &listeners, voters).is_err() {
-            // It is the name in a new certificate that has no right to vote.
+            // The principal of the new certificate lacks CLUSTER_ACTION, so keep the old one.
             listeners = Arc::clone(&self.listeners);
         }
         (Self::of(settings, listeners, users, rules, files), faults)
@@ -185,7 +190,7 @@ impl State {
             rules: settings.rules_file.as_deref().is_some_and(is_absent),
         };
         let login = listeners.peers.account().map(|account| &*account.user);
-        // The entries of a file that is gone stay loaded, but not for the log.
+        // A deleted file's entries stay loaded, but must not supplement those in the log.
         let (none, rules_now) = (Users::default(), rules_now.filter(|_| !absent.rules));
         let entries = (
             if absent.users { &none } else { &*users.value },
@@ -208,7 +213,7 @@ impl State {
         Arc::clone(&self.users.value)
     }
 
-    /// Refuses if this node or a voter would lack its right.
+    /// Checks that this node and all known voters have CLUSTER_ACTION.
     pub(super) fn check_node_rights(
         &self,
         settings: &NodeSettings,
@@ -217,19 +222,19 @@ impl State {
         check_voters(settings, self.rules.as_ref(), &self.listeners, voters)
     }
 
-    /// The texts of users and rules, as they were loaded.
+    /// Returns the loaded text of the users file and the ACL file.
     pub(super) fn texts(&self) -> [Option<&str>; 2] {
         let rules = self.rules.as_ref().and_then(|rules| rules.text.as_deref());
         [self.users.text.as_deref(), rules]
     }
 
-    /// The files that were loaded.
+    /// Returns which files were loaded.
     pub(super) fn present(&self) -> FileSet {
         let [users, rules] = self.texts().map(|text| text.is_some());
         FileSet { users, rules }
     }
 
-    /// The files that have entries.
+    /// Returns which files have at least one entry.
     pub(super) fn filled(&self) -> FileSet {
         FileSet {
             users: self.users.value.iter().next().is_some(),
@@ -237,20 +242,20 @@ impl State {
         }
     }
 
-    /// The rules, if rules count.
+    /// Returns the rules of the ACL file, or `None` without an authorizer.
     #[doc(hidden)]
     pub fn rules(&self) -> Option<&Rules> {
         self.rules.as_ref().map(|rules| &*rules.value)
     }
 
-    /// Warns if the rules guard the topic, and each client may change them.
+    /// Warns if ACL rules protect the topic but any client may change them.
     pub(super) fn warn_of_open_cluster(&self) {
         if self.rules().is_some_and(Rules::leaves_cluster_open) {
             tracing::warn!("{OPEN_CLUSTER}");
         }
     }
 
-    /// Whether the file of rules may have this text.
+    /// Validates `text` as the new contents of the ACL file.
     pub(super) fn check_rules(
         &self,
         settings: &NodeSettings,
@@ -264,8 +269,10 @@ impl State {
         check_voters(settings, Some(&rules), &self.listeners, voters)
     }
 
-    /// Refuses to remove a user as which this node or a voter logs in. A new password is refused
-    /// if it would lock several nodes out.
+    /// Rejects a credential change that would stop nodes from logging in to each other:
+    ///
+    /// - removing the SASL user of this node or of another voter
+    /// - changing the password of a user that this node shares with another voter
     pub(super) fn check_user_change(
         &self,
         settings: &NodeSettings,
@@ -299,7 +306,7 @@ impl Listeners {
         let (mut gates, mut expiries) = (Vec::new(), Vec::new());
         let (mut authorities, mut signing_fault) = (BTreeMap::new(), None);
         for listener in &settings.listeners {
-            let (gate, facts) = load_gate(settings, listener, files)
+            let (gate, facts) = load_listener(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
             expiries.extend(facts.ends_s.map(|at| (listener.name.clone(), at)));
             authorities.extend(facts.authorities);
@@ -352,7 +359,8 @@ fn rules_of(settings: &NodeSettings, text: &str) -> Result<Rules, SecurityError>
     check_effect(settings, parse_rules(text)?, settings.allows_without_rule)
 }
 
-/// Refuses a rule that would not do what it seems to say.
+/// Builds the ACL rule set. Fails if a rule is misleading, such as a deny rule that can never
+/// match.
 pub(super) fn check_effect(
     settings: &NodeSettings,
     rules: Vec<Rule>,
@@ -376,7 +384,8 @@ pub(super) fn check_effect(
     Ok(rules)
 }
 
-/// The name for the subject of a certificate, if no listener leaves that subject as it is.
+/// Returns the user name to which `ssl.principal.mapping.rules` maps the certificate subject in
+/// `principal`. Returns `None` unless the subject is rewritten on every TLS listener.
 fn mapped_name(settings: &NodeSettings, principal: &str) -> Option<String> {
     let subject = principal.strip_prefix("User:");
     let subject = subject.filter(|name| name.contains("CN="))?;
@@ -401,21 +410,25 @@ fn check_super_users(settings: &NodeSettings) -> Result<(), SecurityError> {
     }
 }
 
-/// Shakes hands with the listener of the voters, as they will. Returns a fault that they need not
-/// share.
+/// Checks that this node could connect to its own controller listener, using an in-memory TLS
+/// handshake.
+///
+/// A failed handshake is normally an `Err`. It is returned as `Ok(Some(_))` if peers with different
+/// TLS settings might still succeed.
 fn try_own_listener(
     settings: &NodeSettings,
     files: &Files,
-    gates: &[GateState],
+    gates: &[ListenerState],
 ) -> Result<Option<SecurityError>, SecurityError> {
     let mut listeners = settings.listeners.iter().zip(gates);
     let raft = listeners.find(|(listener, _)| listener.kind == ListenerKind::Controller);
-    let Some((listener, GateState { tls: Some(own), .. })) = raft else {
+    let Some((listener, ListenerState { tls: Some(own), .. })) = raft else {
         return Ok(None);
     };
     let get = |key: &str| settings.value(&listener.name, key);
     let client = tls::for_client(Stores::read_for_client(&get, files)?)?;
-    let Err(error) = tls::shake_hands(client, Arc::clone(own), &listener.advertised.host) else {
+    let Err(error) = tls::handshake_in_memory(client, Arc::clone(own), &listener.advertised.host)
+    else {
         return Ok(None);
     };
     let fault = SecurityError::new(format!(
@@ -429,11 +442,11 @@ fn try_own_listener(
     }
 }
 
-fn load_gate(
+fn load_listener(
     settings: &NodeSettings,
     listener: &ListenerSettings,
     files: &Files,
-) -> Result<(GateState, CertificateFacts), SecurityError> {
+) -> Result<(ListenerState, CertificateFacts), SecurityError> {
     let get = |key: &str| match key {
         // As in Kafka: clients that log in need a certificate only if their listener says so.
         "ssl.client.auth" if listener.protocol.has_login() => {
@@ -460,7 +473,7 @@ fn load_gate(
         false => None,
     };
     let relogin = get("connections.max.reauth.ms").unwrap_or_else(|| "0".to_owned());
-    let gate = GateState {
+    let gate = ListenerState {
         tls,
         names: NameRules::parse(&get("ssl.principal.mapping.rules").unwrap_or_default())
             .map_err(|error| error.at("ssl.principal.mapping.rules"))?,
@@ -472,11 +485,12 @@ fn load_gate(
     Ok((gate, facts))
 }
 
-/// How this node reaches other voters, and what they call it.
+/// Returns the settings for connecting to other voters, and this node's principal on those
+/// connections.
 fn load_peers(
     settings: &NodeSettings,
     files: &Files,
-    gates: &[GateState],
+    gates: &[ListenerState],
 ) -> Result<(ClientSecurity, Principal), SecurityError> {
     let mut listeners = settings.listeners.iter().zip(gates);
     let raft = listeners.find(|(listener, _)| listener.kind == ListenerKind::Controller);
@@ -578,7 +592,7 @@ fn check_voters(
     denied.map_or(Ok(()), |(node, principal, _)| refuse(*node, principal))
 }
 
-/// The same for files that mean the same. Never 0.
+/// Returns a non-zero checksum of users and rules that ignores order and formatting.
 fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     let mut lines: Vec<String> = Vec::new();
     for (name, of_user) in users.iter() {
@@ -592,7 +606,8 @@ fn checksum(users: &Users, rules: Option<&Rules>) -> i64 {
     checksum_of(&lines)
 }
 
-/// A checksum of the settings that give rights without a rule. It is 0 without an authorizer.
+/// Returns a checksum of `super.users` and `allow.everyone.if.no.acl.found`, or 0 without an
+/// authorizer.
 pub(super) fn authorizer_checksum(settings: &NodeSettings) -> i64 {
     let mut lines = settings.super_users.clone();
     lines.sort();
@@ -607,10 +622,10 @@ pub(super) fn checksum_of(lines: &[String]) -> i64 {
     i64::from_be_bytes(*first) | 1
 }
 
-/// How the node of these settings reaches others. Its users and rules are not read.
+/// Loads the settings with which a node connects to its peers, without reading users or ACL rules.
 ///
 /// # Errors
-/// A setting or a certificate is wrong.
+/// Fails if a setting or certificate is invalid.
 #[doc(hidden)]
 pub fn security_of_node(settings: &NodeSettings) -> Result<ClientSecurity, SecurityError> {
     Ok(Listeners::load(settings, &Files::default())?.peers)

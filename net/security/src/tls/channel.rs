@@ -1,44 +1,44 @@
-//! The bytes of one socket, plain or encrypted. Listeners, links between nodes and the client
-//! library use it alike, and what speaks over it does not know which it has.
+//! A plaintext or TLS transport without I/O. Listeners, peer links and the client library all use
+//! it, so their protocol code is unaware of encryption.
 
 use super::explain;
-use super::trust::{Basis, ClientSide, Fingerprint, ListenerSide};
+use super::trust::{ClientSide, Fingerprint, ListenerSide, VerifiedTrust};
 use crate::SecurityError;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConnection, Connection, ServerConnection};
 use std::io::{BufRead, Write};
 use std::sync::Arc;
 
-/// What speaks over a channel: takes bytes in, and gives bytes to send.
+/// The protocol layer above a channel, which consumes and produces plaintext bytes.
 pub trait Speaker {
-    /// Takes in bytes.
+    /// Consumes plaintext bytes received from the peer.
     fn received(&mut self, bytes: &[u8]);
 
-    /// Bytes to send, if there are any.
+    /// Takes the bytes that are ready to send, if any.
     fn take_output(&mut self) -> Option<Vec<u8>>;
 
-    /// Takes back a buffer of [`Self::take_output`].
+    /// Accepts a buffer from [`Self::take_output`] for reuse.
     fn recycle(&mut self, buffer: Vec<u8>);
 }
 
-/// One end of a connection.
+/// One end of a plaintext or TLS connection. The caller performs the socket I/O.
 #[derive(Default)]
 pub struct Channel {
-    /// Nothing is encrypted without it.
+    /// The TLS session, or `None` for plaintext.
     end: Option<Box<Encrypted>>,
-    /// The other end decides by its first byte whether anything is encrypted.
+    /// The TLS configuration to use if the peer's first byte turns out to start a handshake.
     undecided: Option<Arc<ListenerSide>>,
 }
 
-/// The first byte of a TLS handshake. A frame of Kafka's protocol that begins so is too large.
+/// The first byte of a TLS handshake. A Kafka frame starting with it would exceed the size limit.
 const HANDSHAKE: u8 = 0x16;
 
 struct Encrypted {
     session: Connection,
     spare: Vec<u8>,
-    /// No data may follow this end's close_notify.
+    /// Whether this end has sent `close_notify`, after which it must send no data.
     is_closed: bool,
-    basis: Basis,
+    basis: VerifiedTrust,
 }
 
 fn server_name(host: &str) -> Result<ServerName<'_>, SecurityError> {
@@ -47,7 +47,7 @@ fn server_name(host: &str) -> Result<ServerName<'_>, SecurityError> {
 }
 
 impl Channel {
-    /// The end of a listener.
+    /// Creates the server side of a TLS connection.
     pub(crate) fn listener(side: &ListenerSide) -> Result<Self, SecurityError> {
         let session = ServerConnection::new(Arc::clone(&side.config));
         session
@@ -55,7 +55,7 @@ impl Channel {
             .map_err(|error| SecurityError::new(explain(&error)))
     }
 
-    /// The end of a listener that takes plain connections as well.
+    /// Creates a server-side channel that accepts either TLS or plaintext.
     pub(crate) fn either(side: &Arc<ListenerSide>) -> Self {
         Self {
             end: None,
@@ -63,7 +63,7 @@ impl Channel {
         }
     }
 
-    /// The end of a client that connects to `host`.
+    /// Creates the client side of a TLS connection to `host`.
     pub(crate) fn client(side: &ClientSide, host: &str) -> Result<Self, SecurityError> {
         let name = server_name(host)?.to_owned();
         let session = ClientConnection::new(Arc::clone(&side.config), name);
@@ -74,33 +74,33 @@ impl Channel {
 
     fn of(session: impl Into<Connection>, fingerprint: Fingerprint) -> Self {
         let mut session = session.into();
-        // Whoever speaks bounds what is to be sent.
+        // The protocol layer already bounds its output.
         session.set_buffer_limit(None);
         Self {
             end: Some(Box::new(Encrypted {
                 session,
                 spare: Vec::new(),
                 is_closed: false,
-                basis: Basis::new(fingerprint),
+                basis: VerifiedTrust::new(fingerprint),
             })),
             undecided: None,
         }
     }
 
-    /// Whether the bytes are encrypted.
+    /// Returns whether the channel uses TLS.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.end.is_some()
     }
 
-    /// Whether the two ends have agreed on how they speak.
+    /// Returns whether protocol detection and any TLS handshake have finished.
     #[must_use]
     pub fn is_open(&self) -> bool {
         let is_shaking = |end: &Encrypted| end.session.is_handshaking();
         self.undecided.is_none() && !self.end.as_deref().is_some_and(is_shaking)
     }
 
-    /// The certificate of the other end, if it has shown one.
+    /// Returns the peer's certificate, if it presented one.
     pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
         self.end.as_ref()?.session.peer_certificates()?.first()
     }
@@ -122,16 +122,17 @@ impl Channel {
         })
     }
 
-    fn shown(&mut self) -> Option<(&mut Basis, &[CertificateDer<'static>])> {
+    fn shown(&mut self) -> Option<(&mut VerifiedTrust, &[CertificateDer<'static>])> {
         let end = self.end.as_deref_mut();
         let end = end.filter(|end| !end.session.is_handshaking())?;
         Some((&mut end.basis, end.session.peer_certificates()?))
     }
 
-    /// Takes in bytes from the socket.
+    /// Decrypts bytes from the socket if needed, and passes them to `speaker`.
     ///
     /// # Errors
-    /// The connection must be closed. [`Self::take_output`] may still have a last word.
+    /// On a TLS error the connection must be closed. [`Self::take_output`] may still return an
+    /// alert to send.
     pub fn received(
         &mut self,
         mut bytes: &[u8],
@@ -148,7 +149,7 @@ impl Channel {
         };
         while !bytes.is_empty() {
             match end.session.read_tls(&mut bytes) {
-                // Nothing counts after the other end has said that it leaves.
+                // Ignore data after the peer's close_notify.
                 Ok(0) => return Ok(()),
                 Ok(_) => {}
                 Err(error) => return Err(SecurityError::new(error.to_string())),
@@ -174,8 +175,8 @@ impl Channel {
         Ok(())
     }
 
-    /// Bytes for the socket, if there are any. Send what was taken before first, and give the
-    /// buffer back to [`Self::recycle`] when it is sent.
+    /// Takes the next bytes to write to the socket. Send buffers in order, then pass them to
+    /// [`Self::recycle`].
     pub fn take_output(&mut self, speaker: &mut impl Speaker) -> Option<Vec<u8>> {
         let clear = speaker.take_output();
         let Some(end) = &mut self.end else {
@@ -197,9 +198,9 @@ impl Channel {
         Some(output)
     }
 
-    /// Takes back a buffer of [`Self::take_output`].
+    /// Accepts a buffer from [`Self::take_output`] for reuse.
     pub fn recycle(&mut self, mut buffer: Vec<u8>, speaker: &mut impl Speaker) {
-        /// A larger one is not worth its memory.
+        /// The capacity of the largest buffer that is kept for reuse.
         const KEPT_BYTES_MAX: usize = 64 << 10;
         match &mut self.end {
             None => speaker.recycle(buffer),

@@ -1,14 +1,14 @@
-//! The failures of TLS in an operator's words.
+//! Translates TLS errors into messages for operators.
 
+use super::refusal::Refusal;
 use super::stores::NOT_VERSION_3;
-use super::verifier::Refusal;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
 pub(super) const WRONG_USAGE: &str = "is not meant for this use. A node needs \
     keyUsage=digitalSignature and extendedKeyUsage=serverAuth,clientAuth, or neither extension. A \
     client needs clientAuth";
 
-/// A failure of a handshake or a connection as an operator knows it.
+/// Describes a TLS error for an operator, with a remedy where possible.
 pub(crate) fn explain(error: &Error) -> String {
     use CertificateError as Bad;
     if let Some(refusal) = Refusal::of(error) {

@@ -1,4 +1,4 @@
-//! Verifies the certificate of an open connection again, after a change of what is trusted.
+//! Revalidates the peer certificate of an open connection after the trust store changes.
 
 use super::certificate::Details;
 use super::failures::explain;
@@ -12,7 +12,7 @@ use rustls::{ClientConfig, Error, ServerConfig};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A digest of the trusted certificates and the rules. The own certificate is no part of it.
+/// A digest of the trust store and certificate rules. It excludes the local certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fingerprint([u8; 32]);
 
@@ -27,7 +27,7 @@ impl Fingerprint {
     }
 }
 
-/// The settings of one side for its handshakes, with the verifier inside them.
+/// A client or server rustls configuration, with a handle to its verifier for later revalidation.
 #[derive(Debug)]
 pub(crate) struct Side<Config, Verifier: ?Sized> {
     pub(crate) config: Arc<Config>,
@@ -40,15 +40,15 @@ pub(crate) type ClientSide = Side<ClientConfig, dyn ServerCertVerifier>;
 
 type Verified = Result<(), Error>;
 
-/// The trust on which a connection rests.
-pub(super) struct Basis {
+/// The trust store and time against which a connection's peer was verified.
+pub(super) struct VerifiedTrust {
     /// Identifies the trust store that last accepted the other end.
     fingerprint: Fingerprint,
     began: UnixTime,
 }
 
-impl Basis {
-    /// For a handshake that begins now.
+impl VerifiedTrust {
+    /// Records the trust store for a handshake that starts now.
     pub(super) fn new(fingerprint: Fingerprint) -> Self {
         let began = UnixTime::now();
         Self { fingerprint, began }
@@ -80,12 +80,15 @@ impl Basis {
         &mut self,
         fingerprint: Fingerprint,
         chain: &[CertificateDer<'_>],
-        verify: impl FnOnce(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> Verified,
+        verify: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> Verified,
     ) -> Result<(), SecurityError> {
         if fingerprint != self.fingerprint
             && let Some((own, above)) = chain.split_first()
         {
-            verify(own, above, self.time_for(own)).map_err(|error| {
+            // A CA that was renewed after the handshake was not valid yet at that time.
+            let verified = verify(own, above, self.time_for(own))
+                .or_else(|error| verify(own, above, UnixTime::now()).map_err(|_| error));
+            verified.map_err(|error| {
                 SecurityError::new(format!("it is no longer trusted: {}", explain(&error)))
             })?;
             self.fingerprint = fingerprint;
@@ -93,8 +96,11 @@ impl Basis {
         Ok(())
     }
 
-    /// The time of the handshake, kept within the dates of the certificate. These were checked a
-    /// moment after the handshake began, or in an earlier one if the session was resumed.
+    /// Returns the time to use when revalidating the peer certificate `own`.
+    ///
+    /// This is the start of the handshake, clamped to the certificate's validity period. The clamp
+    /// is needed because the original check used a different time: slightly later, or earlier if
+    /// the TLS session was resumed.
     fn time_for(&self, own: &CertificateDer<'_>) -> UnixTime {
         let Ok(details) = Details::read(own) else {
             return self.began;

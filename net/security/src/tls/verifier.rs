@@ -1,74 +1,51 @@
-//! Decides whether the certificate of the other side counts.
+//! Verifies peer certificates.
 //!
-//! rustls checks the chain. Two more certificates count, as in Java and OpenSSL: one that stands in
-//! the trust store itself, and one that names its host only as CN.
+//! `chains.rs` validates the chain. As in Java and OpenSSL, two more kinds of certificate are
+//! accepted: one that is itself in the trust store, and one that names its host only in the CN.
 
 use super::certificate::Details;
+use super::chains::{Purpose, TrustStore};
+use super::refusal::Refusal;
 use super::rules::CertificateRules;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::verify_server_name;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
-};
-use std::fmt;
-use std::sync::Arc;
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 /// Checks a server's certificate and, unless told otherwise, its name.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    pub(crate) inner: Arc<WebPkiServerVerifier>,
-    pub(crate) trusted: Vec<CertificateDer<'static>>,
+    pub(crate) trusted: TrustStore,
     pub(crate) checks_names: bool,
+    /// Whether the CN may name the host, as in Java. Go requires a subject alternative name.
+    pub(crate) accepts_common_name: bool,
     pub(crate) rules: CertificateRules,
 }
 
-/// Takes any certificate whose key the server has. That encrypts, and proves nothing.
+/// A verifier that accepts any server certificate, providing encryption without authentication.
 #[derive(Debug)]
 pub(crate) struct AnyServer(pub(crate) WebPkiSupportedAlgorithms);
 
 /// Checks a client's certificate.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    pub(crate) inner: Arc<dyn ClientCertVerifier>,
-    pub(crate) trusted: Vec<CertificateDer<'static>>,
+    pub(crate) is_mandatory: bool,
+    /// The subjects of the certificates in `trusted`.
+    pub(crate) subjects: Vec<DistinguishedName>,
+    pub(crate) trusted: TrustStore,
     pub(crate) rules: CertificateRules,
 }
-
-/// The reason of [`CertificateRules`], inside an error of rustls.
-#[derive(Debug)]
-pub(crate) struct Refusal(String);
-
-impl Refusal {
-    fn error(reason: String) -> Error {
-        CertificateError::Other(OtherError(Arc::new(Self(reason)))).into()
-    }
-
-    pub(crate) fn of(error: &Error) -> Option<&Self> {
-        match error {
-            Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
-            _ => None,
-        }
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Refusal {}
 
 fn chain<'a>(own: &'a CertificateDer<'_>, above: &'a [CertificateDer<'_>]) -> Vec<&'a [u8]> {
     let above = above.iter().map(AsRef::as_ref);
     std::iter::once(own.as_ref()).chain(above).collect()
 }
 
-/// Checks a certificate of the trust store. It needs no signer, and may be that of an authority.
+/// Checks the validity period and key usage of a directly trusted certificate. It needs no issuer
+/// and may be a CA.
 fn check_trusted(
     certificate: &CertificateDer<'_>,
     now: UnixTime,
@@ -88,7 +65,7 @@ fn check_trusted(
     Err(fault.into())
 }
 
-/// Whether a certificate without DNS names has the host as its CN.
+/// Returns whether the certificate has no DNS names and its CN matches `host`.
 fn has_common_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> bool {
     let (ServerName::DnsName(host), Ok(details)) = (host, Details::read(certificate)) else {
         return false;
@@ -100,7 +77,7 @@ fn has_common_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> b
     }
 }
 
-/// The methods that both verifiers leave to rustls.
+/// Generates the signature verification methods, which delegate to rustls.
 macro_rules! signatures_by_rustls {
     () => {
         fn verify_tls12_signature(
@@ -109,7 +86,7 @@ macro_rules! signatures_by_rustls {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            (self.inner).verify_tls12_signature(message, certificate, signature)
+            verify_tls12_signature(message, certificate, signature, &self.trusted.algorithms)
         }
 
         fn verify_tls13_signature(
@@ -118,11 +95,11 @@ macro_rules! signatures_by_rustls {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            (self.inner).verify_tls13_signature(message, certificate, signature)
+            verify_tls13_signature(message, certificate, signature, &self.trusted.algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.inner.supported_verify_schemes()
+            self.trusted.algorithms.supported_schemes()
         }
     };
 }
@@ -133,21 +110,20 @@ impl ServerCertVerifier for ServerVerifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         host: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified = if self.trusted.contains(end_entity) {
+        if self.trusted.contains(end_entity) {
             check_trusted(end_entity, now, |details| details.is_for_servers)?;
-            verify_server_name(&ParsedCertificate::try_from(end_entity)?, host)
         } else {
-            let inner = &self.inner;
-            (inner.verify_server_cert(end_entity, intermediates, host, ocsp, now)).map(drop)
-        };
-        match verified {
-            // The name is checked last: everything else is in order.
+            self.trusted
+                .verify_chain(end_entity, intermediates, Purpose::Server, now)?;
+        }
+        match verify_server_name(&ParsedCertificate::try_from(end_entity)?, host) {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_names || has_common_name(end_entity, host) => {}
+            )) if !self.checks_names
+                || (self.accepts_common_name && has_common_name(end_entity, host)) => {}
             verified => verified?,
         }
         let checked = (self.rules).check_revocation(&chain(end_entity, intermediates));
@@ -195,11 +171,11 @@ impl ServerCertVerifier for AnyServer {
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.inner.client_auth_mandatory()
+        self.is_mandatory
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.inner.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -211,7 +187,8 @@ impl ClientCertVerifier for ClientVerifier {
         if self.trusted.contains(end_entity) {
             check_trusted(end_entity, now, |details| details.is_for_clients)?;
         } else {
-            (self.inner).verify_client_cert(end_entity, intermediates, now)?;
+            self.trusted
+                .verify_chain(end_entity, intermediates, Purpose::Client, now)?;
         }
         let checked = self.rules.check(&chain(end_entity, intermediates));
         checked.map_err(Refusal::error)?;

@@ -1,6 +1,6 @@
-//! What the writer does when a job comes back.
+//! Applies the results of background jobs to the log writer.
 
-use super::{Chore, Epochs, InFlight, LogWriter, NoRoom, SpareState, State};
+use super::{Epochs, InFlight, LogWriter, MaintenanceJob, NoRoom, SpareState, State};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
@@ -9,10 +9,10 @@ use crate::log::spare::Spare;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {
-    /// Takes back a job that was run.
+    /// Handles the completion of a background job.
     ///
     /// # Errors
-    /// If it failed. Final: nothing more is written.
+    /// Returns the job's error. The writer then stops permanently.
     pub fn on_job_done(&mut self, done: JobDone<D>) -> Result<Option<LogEvent>, StorageError> {
         let done = match done.result {
             Ok(done) => done,
@@ -24,19 +24,19 @@ impl<D: Disk> LogWriter<D> {
         match done {
             Done::SpareStep(spare) => self.on_spare_step(SpareState::Preparing(spare)),
             Done::SpareReady(spare) => self.on_spare_step(SpareState::Ready(spare)),
-            Done::SegmentFinished => self.upkeep.end(Chore::Finish),
+            Done::SegmentFinished => self.maintenance.end(MaintenanceJob::Finish),
             Done::Trimmed(start) => {
-                self.upkeep.end(Chore::Trim);
+                self.maintenance.end(MaintenanceJob::Trim);
                 self.on_trimmed(start);
                 return Ok(Some(LogEvent::Trimmed { start }));
             }
-            Done::EndNoted | Done::Proved => {
-                self.upkeep.end(Chore::Note);
+            Done::EndNoted | Done::RecoveryPointWritten => {
+                self.maintenance.end(MaintenanceJob::Note);
                 return Ok(None);
             }
             Done::Rolled => {
-                self.is_naming = false;
-                self.upkeep.noted_end = self.active.base;
+                self.is_renaming = false;
+                self.maintenance.noted_end = self.active.base;
                 let unnamed = self.unnamed.take();
                 return Ok(unnamed.map(|io| self.on_group_durable(io)));
             }
@@ -47,7 +47,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     fn on_spare_step(&mut self, spare: SpareState<D>) {
-        self.upkeep.end(Chore::Spare);
+        self.maintenance.end(MaintenanceJob::Spare);
         self.spare = spare;
     }
 
@@ -55,12 +55,12 @@ impl<D: Disk> LogWriter<D> {
         match undone {
             Undone::EpochCheckpoint => self.in_flight = InFlight::Nothing,
             Undone::Trim(start) => {
-                self.upkeep.end(Chore::Trim);
-                self.upkeep.start.get_or_insert(start);
+                self.maintenance.end(MaintenanceJob::Trim);
+                self.maintenance.start.get_or_insert(start);
             }
             Undone::Spare(spare) => self.on_spare_step(SpareState::Preparing(spare)),
             Undone::Segment(segment) => {
-                self.upkeep.end(Chore::Finish);
+                self.maintenance.end(MaintenanceJob::Finish);
                 self.unfinished = Some(segment);
             }
         }
@@ -72,11 +72,11 @@ impl<D: Disk> LogWriter<D> {
         before.is_none().then_some(LogEvent::DiskFull)
     }
 
-    /// There is room once nothing waits for it any more.
+    /// Clears the disk-full state and returns `DiskHasRoom` once all retried work has succeeded.
     fn has_found_room(&mut self) -> Option<LogEvent> {
         let is_done = self.has_spare()
             && self.unfinished.is_none()
-            && self.upkeep.running() != Some(Chore::Finish);
+            && self.maintenance.running() != Some(MaintenanceJob::Finish);
         if !is_done
             || !self
                 .no_room
@@ -128,7 +128,7 @@ impl<D: Disk> LogWriter<D> {
             | Done::SpareReady(_)
             | Done::SegmentFinished
             | Done::EndNoted
-            | Done::Proved
+            | Done::RecoveryPointWritten
             | Done::Rolled
             | Done::NoRoom(..) => {
                 unreachable!("handled by the caller")
@@ -149,7 +149,7 @@ impl<D: Disk> LogWriter<D> {
             self.segments.retain(|base| *base < end_offset);
             self.segments.push(end_offset);
             self.active = self.begin_active(end_offset, spare);
-            self.upkeep.noted_end = end_offset;
+            self.maintenance.noted_end = end_offset;
         }
         self.flushed =
             OffsetAndEpoch::new(end_offset, self.epochs.last().unwrap_or(self.start.epoch));

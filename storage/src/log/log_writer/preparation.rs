@@ -1,42 +1,44 @@
-//! Prepares the next segment, with zeros as far as they are wanted and there is time.
+//! Schedules preallocation and zero-filling of the next segment.
 //!
-//! A write to blocks that were never written makes the fsync commit the file system's journal.
-//! Zeros save that, but each byte then crosses the disk twice. Both kinds of blocks read as zeros,
-//! so recovery sees no difference.
+//! Writing to never-written blocks forces fsync to commit the file system's journal. Zero-filling
+//! avoids that latency but doubles the bytes written, so it can be throttled or skipped. Both kinds
+//! of block read as zeros, so recovery sees no difference.
 
-use super::{Chore, Io, LogWriter, SpareState};
+use super::{Io, LogWriter, MaintenanceJob, SpareState};
 use crate::disk::Disk;
 use crate::log::job::Kind;
 use crate::log::spare::{STEP_BYTES_IDLE, STEP_BYTES_MAX};
 use std::mem;
 
-/// With only this part of the active segment left, the next one must be finished.
+/// Preallocation becomes urgent when less than 1/16 of the active segment is free.
 const LAST_PART: u64 = 16;
 
-/// Whether the writer fills the next segment with zeros. Its driver measures their cost.
+/// The policy for zero-filling the next segment. The I/O driver chooses it from the measured cost
+/// of zero-filling.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Zeros {
     Write,
-    /// No faster than the active segment fills.
+    /// Zero-fill no faster than the active segment fills.
     Yield,
     Skip,
 }
 
 impl<D: Disk> LogWriter<D> {
-    /// Counts from the next [`Self::poll`] on. At first it is [`Zeros::Write`].
+    /// Sets the zero-filling policy for subsequent [`Self::poll`] calls. The default is
+    /// [`Zeros::Write`].
     #[doc(hidden)]
     pub fn set_zeros(&mut self, zeros: Zeros) {
         self.zeros = zeros;
     }
 
-    /// Whether nothing is left to do for the next segment.
+    /// Returns whether the next segment needs no more preallocation work.
     pub(super) fn is_prepared(&self) -> bool {
         matches!(&self.spare, SpareState::Ready(spare)
             if spare.has_all_zeros() || self.zeros != Zeros::Write || self.is_spare_urgent())
     }
 
-    /// Commits would soon wait for the next segment.
+    /// Returns whether commits are about to stall waiting for the next segment.
     fn is_spare_urgent(&self) -> bool {
         let is_nearly_full = self.active.room() < self.active.layout.data_bytes() / LAST_PART;
         self.needs_spare() || self.no_room.is_some() || is_nearly_full && self.active.has_zeros()
@@ -64,12 +66,13 @@ impl<D: Disk> LogWriter<D> {
         } else {
             in_step.max(STEP_BYTES_IDLE)
         };
-        self.upkeep.begin(Chore::Spare);
+        self.maintenance.begin(MaintenanceJob::Spare);
         Some(self.side_job(Kind::PrepareSpare(spare, bytes)))
     }
 
-    /// Ends the active segment early if it lacks zeros and the next one has them. After a burst, a
-    /// quiet log would otherwise be slow until it has filled that segment.
+    /// Switches segments early if the next segment is zero-filled and the rest of the active one is
+    /// not. Commits to space that was never written are slower, and would stay slow until the
+    /// active segment was full.
     pub(super) fn leave_segment_without_zeros(&mut self) {
         if !self.active.has_zeros()
             && self.zeros != Zeros::Skip

@@ -1,7 +1,11 @@
-//! What the writer starts next: a group, or the job that must come before it. Never waits for
-//! anything itself.
+//! Chooses the log writer's next I/O, without blocking.
+//!
+//! `next_main` serves the head of the queue. It returns a write group or the job that must precede
+//! it, such as an epoch checkpoint or a segment roll. `next_prepare` picks a maintenance job to run
+//! concurrently. In priority order these are: recording the log end, writing a recovery point,
+//! trimming, sealing the previous segment, and preallocating the next.
 
-use super::{Chore, Entry, InFlight, Io, LogWriter, SpareState, State, Waiting};
+use super::{Entry, InFlight, Io, LogWriter, MaintenanceJob, SpareState, State, Waiting};
 use crate::disk::Disk;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
@@ -17,7 +21,7 @@ impl<D: Disk> LogWriter<D> {
         if self.state == State::Closing && self.waits_for_room() {
             self.give_up_waiting();
         }
-        if self.is_naming {
+        if self.is_renaming {
             return self.next_group();
         }
         self.leave_segment_without_zeros();
@@ -45,14 +49,15 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    /// Whether the next group should be written while the one before is flushed: if it is full. A
-    /// smaller one is better off waiting, as more batches then share its flush.
+    /// Returns whether enough data is queued for a full-size write, which is worth starting during
+    /// the previous flush. A smaller write waits, so that more batches can share its flush.
     pub(super) fn is_worth_overlapping(&self) -> bool {
         self.queue.bytes() >= self.config.group_bytes_max
     }
 
-    /// What can be done while the active segment gets its name or a group is flushed: a group,
-    /// which is about as long on its way.
+    /// Returns a write of the queued batches, or `None` if the queue is empty or a background job
+    /// must run first. This lets a write overlap with a segment rename or a flush, which take about
+    /// as long.
     pub(super) fn next_group(&mut self) -> Option<Io<D>> {
         let epoch = self.epochs.last()?;
         match self.queue.front() {
@@ -78,14 +83,15 @@ impl<D: Disk> LogWriter<D> {
         })
     }
 
-    /// Preparation goes on beside groups and checkpoints, not beside jobs that take the spare or
-    /// change the directory: these wait for it, and it waits for them.
+    /// Returns the next maintenance job. Maintenance runs concurrently with write groups and
+    /// checkpoints, but never with jobs that consume the preallocated segment or change the
+    /// directory.
     pub(super) fn next_prepare(&mut self) -> Option<Io<D>> {
-        let is_busy = self.is_naming || self.in_flight == InFlight::Job;
+        let is_busy = self.is_renaming || self.in_flight == InFlight::Job;
         if is_busy || self.is_preparing() {
             return None;
         }
-        if mem::take(&mut self.upkeep.wants_note) && self.has_unnoted_end() {
+        if mem::take(&mut self.maintenance.wants_note) && self.has_unnoted_end() {
             return Some(self.start_note());
         }
         if let Some(point) = self.start_recovery_point() {
@@ -94,7 +100,7 @@ impl<D: Disk> LogWriter<D> {
         if self.waits_for_room() {
             self.trim_without_roll();
         }
-        // It gives room back, so it does not wait for a segment whose indexes find none.
+        // Trimming frees space, so it must not wait for indexes that are blocked by a full disk.
         if (self.unfinished.is_none() || self.waits_for_room())
             && let Some(trim) = self.start_trim()
         {
@@ -104,7 +110,7 @@ impl<D: Disk> LogWriter<D> {
             return None;
         }
         if let Some(segment) = self.unfinished.take() {
-            self.upkeep.begin(Chore::Finish);
+            self.maintenance.begin(MaintenanceJob::Finish);
             return Some(self.side_job(Kind::FinishSegment(segment)));
         }
         if self.state == State::Closing && self.queue.front().is_none() {
@@ -113,22 +119,23 @@ impl<D: Disk> LogWriter<D> {
         self.next_spare_step()
     }
 
-    /// The active segment can go only when there is room for the next one. The segments before it
-    /// give that room.
+    /// Restricts a pending removal of old segments to those before the active segment. Removing the
+    /// active segment requires creating a new one, which is impossible while the disk is full.
     fn trim_without_roll(&mut self) {
         let offset = self.active.base;
         if let Some(epoch) = self
             .epochs
             .before(offset)
             .filter(|_| self.segments.len() > 1)
-            && let Some(wanted) = &mut self.upkeep.start
+            && let Some(wanted) = &mut self.maintenance.start
             && wanted.offset > offset
         {
             (wanted.offset, wanted.epoch) = (offset, epoch);
         }
     }
 
-    /// Whether the log's identity says what this batch makes true.
+    /// Returns whether the log's current format allows `batch`. A batch with a voter set must wait
+    /// until `quorate-log` declares that the log stores voter sets.
     pub(super) fn may_write(&self, batch: &Waiting) -> bool {
         self.names_voters || !batch.names_voters
     }
@@ -138,18 +145,18 @@ impl<D: Disk> LogWriter<D> {
         self.side_job(Kind::NameVoters(self.identity))
     }
 
-    /// Whether what comes next cannot be done without a new segment.
+    /// Returns whether the next operation requires a new segment.
     pub(super) fn needs_spare(&self) -> bool {
         match self.queue.front() {
             Some(Entry::Truncate { .. }) => true,
             Some(Entry::Batch(batch)) => !self.active.fits(batch, 0),
-            // It makes its own, from the room that it gives back.
+            // A replacement preallocates its own segment from the space that it frees.
             Some(Entry::Replace { .. }) => false,
             None => self.state == State::Open && self.rolls_for_trim(),
         }
     }
 
-    /// Whether something found no room and waits for [`LogWriter::try_again`].
+    /// Returns whether work is blocked by a full disk until [`LogWriter::try_again`] is called.
     #[must_use]
     pub fn waits_for_room(&self) -> bool {
         self.no_room
@@ -157,7 +164,8 @@ impl<D: Disk> LogWriter<D> {
             .is_some_and(|no_room| !no_room.is_trying)
     }
 
-    /// A log that is to be closed does not wait for room: what waits was promised to nobody.
+    /// Drops queued work that a full disk blocks, so that the log can close. None of it has been
+    /// acknowledged.
     fn give_up_waiting(&mut self) {
         let needs_file = match self.queue.front() {
             Some(Entry::Batch(batch)) => {
@@ -170,21 +178,22 @@ impl<D: Disk> LogWriter<D> {
             self.refill_if_cut();
             self.appended = self.flushed;
             self.voter_sets.truncate_to(self.flushed.offset);
-            // They were taken behind what is given up.
+            // The derived state includes the dropped batches.
             self.producers = None;
         }
     }
 
     pub(super) fn is_preparing(&self) -> bool {
-        self.upkeep.running().is_some()
+        self.maintenance.running().is_some()
     }
 
-    /// The job that notes what the next start need not read, once all of that is sealed.
+    /// Starts the job that writes a requested recovery checkpoint. Returns `None` until the
+    /// checkpoint's offset is durable and earlier segments are sealed.
     fn start_recovery_point(&mut self) -> Option<Io<D>> {
         let flushed = self.flushed.offset;
         let is_ready = self.unfinished.is_none() && !self.waits_for_room();
         let producers = self
-            .upkeep
+            .maintenance
             .recovery_point
             .take_if(|wanted| is_ready && wanted.end <= flushed)?;
         let holder = self
@@ -193,19 +202,20 @@ impl<D: Disk> LogWriter<D> {
             .checked_sub(1)?;
         let mut voters = self.voter_sets.clone();
         voters.truncate_to(self.segments[holder]);
-        self.upkeep.begin(Chore::Note);
+        self.maintenance.begin(MaintenanceJob::Note);
         let plan = RecoveryPointPlan {
             segments: self.segments[..holder].to_vec(),
             voters: voters.encode(),
             producers,
         };
-        Some(self.side_job(Kind::Prove(plan)))
+        Some(self.side_job(Kind::WriteRecoveryPoint(plan)))
     }
 
-    /// Like preparation: a truncation must not be followed by the note of an end before it.
+    /// Starts the job that records the log end. It counts as maintenance, so it cannot race with a
+    /// truncation and store a stale end.
     fn start_note(&mut self) -> Io<D> {
-        self.upkeep.begin(Chore::Note);
-        self.upkeep.noted_end = self.flushed.offset;
+        self.maintenance.begin(MaintenanceJob::Note);
+        self.maintenance.noted_end = self.flushed.offset;
         self.side_job(Kind::NoteEnd(KnownEnd::writing(
             self.flushed.offset,
             self.active.base,
@@ -226,7 +236,8 @@ impl<D: Disk> LogWriter<D> {
         self.side_job(Kind::WriteEpochCheckpoint(epochs))
     }
 
-    /// Takes the spare if it is ready and has room for `bytes`; else sees to it that it will.
+    /// Takes the preallocated segment if it is ready and can hold `bytes`. If it is too small,
+    /// schedules a larger one.
     pub(super) fn take_spare(&mut self, bytes: usize) -> Option<Spare<D::File>> {
         if self.is_preparing() {
             return None;
@@ -254,13 +265,13 @@ impl<D: Disk> LogWriter<D> {
             Some(Entry::Batch(batch)) => batch.bytes.len(),
             _ => 0,
         };
-        // Of all segments but the last, recovery seals one, not two.
+        // Recovery accepts only one unsealed segment before the last.
         if self.unfinished.is_some() {
             return None;
         }
         let spare = self.take_spare(bytes)?;
         self.begin_next_segment(spare);
-        self.is_naming = true;
+        self.is_renaming = true;
         Some(self.side_job(Kind::Roll(self.active.base)))
     }
 
@@ -273,7 +284,7 @@ impl<D: Disk> LogWriter<D> {
             return None;
         };
         let cuts = end_offset != self.flushed.offset;
-        // A segment must not be finished once it is cut again or gone.
+        // Sealing must complete first, because truncation may shorten or delete that segment.
         if self.is_preparing() || self.unfinished.is_some() {
             return None;
         }

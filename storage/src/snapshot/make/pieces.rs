@@ -1,4 +1,4 @@
-//! Reads the log and the snapshot before, piece by piece and at the given pace.
+//! Throttled, chunked reads of the log and the previous snapshot.
 
 use super::{Pace, SnapshotError, SnapshotPlan};
 use crate::disk::{Disk, OpenMode};
@@ -16,21 +16,21 @@ use std::path::{Path, PathBuf};
 /// Bytes that are read at once.
 const READ_BYTES: usize = 1024 * 1024;
 
-/// Checked batches of one segment.
+/// A chunk of validated batches from one segment.
 pub(super) struct Piece {
     pub offsets: Range<Offset>,
     pub bytes: Bytes,
     segment: PathBuf,
 }
 
-fn checked_batches(mut rest: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+pub(super) fn checked_batches(mut rest: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
     std::iter::from_fn(move || {
         let header = BatchHeader::parse(rest).ok()?;
         Some((header, rest.split_off(..header.size)?))
     })
 }
 
-/// Calls `see` for each batch, until it returns false. Returns its last result.
+/// Calls `see` for each batch in `piece`. Stops and returns `false` as soon as `see` does.
 pub(super) fn each_batch(
     piece: &Piece,
     mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, BatchError>,
@@ -49,7 +49,8 @@ pub(super) fn each_batch(
 }
 
 impl SnapshotPlan {
-    /// Calls `see` for each piece of the log within `offsets`, until it returns false.
+    /// Reads the log range `offsets` in chunks and passes each to `see`. Stops early if `see`
+    /// returns `false`.
     pub(super) fn each_piece<D: Disk>(
         &self,
         disk: &D,
@@ -81,7 +82,7 @@ impl SnapshotPlan {
     }
 }
 
-/// Calls `see` for each batch with records of a snapshot, until it returns false.
+/// Passes each data batch of a snapshot to `see`. Stops early if `see` returns `false`.
 pub(super) fn read_batches<D: Disk>(
     disk: &D,
     path: &Path,

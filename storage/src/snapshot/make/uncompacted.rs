@@ -3,7 +3,7 @@
 //! A restore and `quorate recover` copy records into a snapshot without compacting them. If an old
 //! value stayed there, it would come back when the tombstone of its key expires.
 
-use super::pieces::read_batches;
+use super::pieces::{checked_batches, read_batches};
 use super::{Pace, SnapshotError};
 use crate::disk::Disk;
 use crate::snapshot::info::SnapshotInfo;
@@ -13,11 +13,11 @@ use quorate_format::{BatchError, BatchHeader, Retainer};
 use quorate_raft::Offset;
 use std::path::Path;
 
-/// No record with a key is shorter.
+/// The minimum encoded size of a keyed record.
 const RECORD_BYTES_MIN: u64 = 7;
 
-/// Calls `see` for each batch of `snapshot` with the latest records of their keys, until it returns
-/// false. It remembers `keys_max` keys at once.
+/// Passes the snapshot's batches, without superseded records, to `see` until it returns `false`. At
+/// most `keys_max` keys are held in memory.
 pub(super) fn read_latest<D: Disk>(
     disk: &D,
     path: &Path,
@@ -37,14 +37,18 @@ pub(super) fn read_latest<D: Disk>(
             number += 1;
             !replaced.has(Offset(number))
         })?;
-        match stays {
-            Some(batch) => see(&BatchHeader::parse(&batch)?, &batch),
-            None => Ok(true),
+        // Recompression can split one batch into several.
+        for (header, part) in checked_batches(&stays.unwrap_or_default()) {
+            if !see(&header, part)? {
+                return Ok(false);
+            }
         }
+        Ok(true)
     })
 }
 
-/// The records that a later one replaces. They are numbered from 0, because offsets have gaps.
+/// Returns the set of records that a later record with the same key supersedes. Records are
+/// identified by their index in the snapshot, because offsets can have large gaps.
 fn find_replaced<D: Disk>(
     disk: &D,
     path: &Path,
@@ -95,11 +99,26 @@ mod tests {
     use super::*;
     use crate::sim_disk::SimDisk;
     use crate::snapshot::write::SnapshotWriter;
-    use quorate_format::{BatchBuilder, NewRecord, SnapshotHeader, SnapshotPlace};
+    use quorate_format::{
+        BATCH_HEADER_BYTES, BatchBuilder, NewRecord, SnapshotHeader, SnapshotPlace, crc32c,
+    };
     use quorate_raft::{Epoch, OffsetAndEpoch};
 
-    #[test]
-    fn only_the_latest_record_of_each_key_is_read_however_few_keys_fit() {
+    /// Builds a batch with one record for each letter. A dash stands for a record without a key.
+    fn batch(base: i64, keys: &str, value: Option<&[u8]>) -> Vec<u8> {
+        let mut builder = BatchBuilder::new(Offset(base), Epoch(1));
+        for key in keys.as_bytes().chunks(1) {
+            builder.push(NewRecord {
+                key: (key != b"-").then_some(key),
+                value,
+                ..NewRecord::default()
+            });
+        }
+        builder.build()
+    }
+
+    /// Writes a snapshot, and returns the offsets in each batch that `read_latest` passes on.
+    fn latest_offsets(stored: &[Vec<u8>], keys_max: usize) -> Vec<Vec<i64>> {
         let (disk, dir, path) = (SimDisk::new(), Path::new("/log"), Path::new("/log/copy"));
         disk.create_dir_all(dir).unwrap();
         let id = OffsetAndEpoch::new(Offset(1 << 50), Epoch(1));
@@ -109,30 +128,51 @@ mod tests {
             ..SnapshotHeader::default()
         };
         let mut writer = SnapshotWriter::create(&disk, dir, path.into(), header).unwrap();
-        // A dash stands for a record without a key.
-        for (base, keys) in [(0, "ab-a"), (4, "cdb"), (1 << 40, "ec-a")] {
-            let mut builder = BatchBuilder::new(Offset(base), Epoch(1));
-            for key in keys.as_bytes().chunks(1) {
-                let key = (key != b"-").then_some(key);
-                builder.push(NewRecord {
-                    key,
-                    ..NewRecord::default()
-                });
-            }
-            writer.add(&builder.build()).unwrap();
+        for batch in stored {
+            writer.add(batch).unwrap();
         }
         let snapshot = writer.finish().unwrap();
-        for keys_max in 1..8 {
+        let mut found = Vec::new();
+        let see = |header: &BatchHeader, batch: &[u8]| {
             let mut offsets = Vec::new();
-            let see = |header: &BatchHeader, batch: &[u8]| {
-                let note = |record: quorate_format::KeyedRecord<'_>| offsets.push(record.offset.0);
-                Retainer::default().look_at(header, batch, note)?;
-                Ok(true)
-            };
-            read_latest(&disk, path, &snapshot, keys_max, &mut |_| true, see).unwrap();
-            let late = (0..4).map(|n| (1 << 40) + n);
-            let expected: Vec<i64> = [2, 5, 6].into_iter().chain(late).collect();
+            Retainer::default().look_at(header, batch, |record| offsets.push(record.offset.0))?;
+            found.push(offsets);
+            Ok(true)
+        };
+        read_latest(&disk, path, &snapshot, keys_max, &mut |_| true, see).unwrap();
+        found
+    }
+
+    #[test]
+    fn only_the_latest_record_of_each_key_is_read_however_few_keys_fit() {
+        let stored = [(0, "ab-a"), (4, "cdb"), (1 << 40, "ec-a")];
+        let stored = stored.map(|(base, keys)| batch(base, keys, None));
+        let late = (0..4).map(|n| (1 << 40) + n);
+        let expected: Vec<i64> = [2, 5, 6].into_iter().chain(late).collect();
+        for keys_max in 1..8 {
+            let offsets = latest_offsets(&stored, keys_max).concat();
             assert_eq!(offsets, expected, "{keys_max} keys");
         }
+    }
+
+    /// The client's long zstd window finds the repeated value. Ours does not, so the batch grows.
+    #[test]
+    fn every_part_of_a_batch_that_recompression_splits_is_read() {
+        const ZSTD: u8 = 4;
+        let mut value = vec![0; 3 << 20];
+        getrandom::fill(&mut value).unwrap();
+        let mut batch = batch(0, "abac", Some(&value));
+        let records = batch.split_off(BATCH_HEADER_BYTES);
+        let mut compressor = zstd::bulk::Compressor::new(1).unwrap();
+        compressor.long_distance_matching(true).unwrap();
+        compressor.window_log(24).unwrap();
+        batch.extend(compressor.compress(&records).unwrap());
+        let length = i32::try_from(batch.len() - 12).unwrap();
+        batch[8..12].copy_from_slice(&length.to_be_bytes());
+        batch[22] = ZSTD;
+        let crc = crc32c(&batch[21..]);
+        batch[17..21].copy_from_slice(&crc.to_be_bytes());
+
+        assert_eq!(latest_offsets(&[batch], 8), [vec![1], vec![2, 3]]);
     }
 }

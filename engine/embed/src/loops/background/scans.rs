@@ -2,7 +2,7 @@
 
 use super::threads::{Counted, STEPS_MAX, Thread, Threads, Worker};
 use super::{Done, Mailbox};
-use crate::crew;
+use crate::thread_group;
 use quorate_replica::replica::ReadId;
 use quorate_ring::run_only_when_idle;
 use quorate_storage::{FileDisk, IdleReads, ReadPlan, ReadState};
@@ -29,7 +29,8 @@ fn read_at_once(threads: &Threads, id: ReadId, plan: ReadPlan, results: Arc<Mail
 }
 
 impl Scans {
-    /// Reads that wait for this thread when it starves go on to the thread for reads.
+    /// Starts the idle-priority scan thread. If it is starved of CPU, it passes queued reads to the
+    /// regular read thread.
     pub(super) fn start(threads: Threads) -> io::Result<Self> {
         let (queue, scans) = sync_channel::<Scan>(STEPS_MAX);
         let progress = Arc::new(IdleReads::default());
@@ -46,7 +47,7 @@ impl Scans {
                 }
             }
         };
-        crew::spawn("scans", run)?;
+        thread_group::spawn("scans", run)?;
         Ok(Self {
             queue,
             progress,
@@ -54,7 +55,7 @@ impl Scans {
         })
     }
 
-    /// Starts a read of the log: a large one here, and others on the thread for reads.
+    /// Queues a log read. Large reads go to the scan thread, and others to the regular read thread.
     pub(super) fn read(&self, id: ReadId, plan: ReadPlan, results: Arc<Mailbox<Done>>) {
         let Some(now) = self.progress.accept(&plan) else {
             return read_at_once(&self.threads, id, plan, results);

@@ -1,8 +1,8 @@
 //! The queues of the background threads, and their loops.
 
 use super::{BackgroundCounts, Done, Mailbox};
-use crate::crew;
-use crate::loops::disk_budget::scrub::ScrubRest;
+use crate::loops::disk_budget::scrub::ScrubThrottle;
+use crate::thread_group;
 use quorate_format::Decompressor;
 use quorate_ring::give_way_to_loops;
 use quorate_storage::ReadState;
@@ -13,19 +13,19 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 
-/// Steps that may wait for a thread. The loops have few under way at a time: one storage job,
-/// one state file, some dozens of reads, a name per peer.
+/// Capacity of each worker's job queue. Far fewer jobs are normally pending: one storage job, one
+/// state file, dozens of reads and one lookup per peer.
 pub(super) const STEPS_MAX: usize = 4096;
 
-/// Results that may wait for a loop. They are more than the steps, so that a thread never blocks on
-/// a loop that waits for it.
+/// Capacity of a loop's result mailbox. It exceeds a job queue's capacity, so that workers never
+/// have to wait for a loop.
 pub(super) const RESULTS_MAX: usize = 4 * STEPS_MAX;
 
-/// Pause between two steps of preparing a spare segment, so that commits keep the disk. A step that
-/// meets a commit costs it much the same whatever its size, so there are few of them.
+/// Pause between segment preallocation steps, which leaves the disk to commits. Steps are few,
+/// because one delays a concurrent commit about equally whatever its size.
 const SPARE_PAUSE: Duration = Duration::from_millis(10);
 
-/// The name of each thread, and whether it gives way to the loops.
+/// Each worker's thread name, and whether it runs at a lower CPU priority.
 const THREADS: [(&str, bool); 13] = [
     ("votes", false),
     ("files", false),
@@ -42,7 +42,7 @@ const THREADS: [(&str, bool); 13] = [
     ("names", false),
 ];
 
-/// A place in [`THREADS`].
+/// Identifies a worker thread by its index in [`THREADS`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Thread {
     Votes,
@@ -58,22 +58,22 @@ pub(crate) enum Thread {
     Checks,
     Filters,
     Names,
-    /// The thread for files, after a pause without other work.
+    /// A low-priority job for the files thread, which runs it only after being idle for a while.
     Spare,
 }
 
-/// What a thread keeps from one step to the next.
+/// The state that a worker thread reuses across jobs.
 #[derive(Default)]
 pub(crate) struct Worker {
     pub decompressor: Decompressor,
     pub reads: ReadState,
-    pub scrub: ScrubRest,
+    pub scrub: ScrubThrottle,
 }
 
-/// A step, whose result goes to a loop.
+/// A background job that produces a result for a loop.
 type Step = Box<dyn FnOnce(&mut Worker) -> Done + Send>;
 
-/// A step with its thread, and with the report of its result.
+/// A queued job: its target thread, and a closure that runs it and delivers the result.
 type Order = (Thread, Box<dyn FnOnce(&mut Worker) + Send>);
 
 #[derive(Clone)]
@@ -82,7 +82,7 @@ pub(super) struct Threads {
     counts: Arc<BackgroundCounts>,
 }
 
-/// A step that counts as queued until this is dropped.
+/// A guard that counts a job in the queue length metric until dropped.
 pub(super) struct Counted(Thread, Arc<BackgroundCounts>);
 
 impl Counted {
@@ -119,7 +119,7 @@ impl Threads {
     pub(super) fn start(counts: &Arc<BackgroundCounts>) -> io::Result<Self> {
         let start = |(name, gives_way): (&str, bool)| {
             let (queue, orders) = sync_channel(STEPS_MAX);
-            crew::spawn(name, move || {
+            thread_group::spawn(name, move || {
                 if gives_way {
                     give_way_to_loops();
                 }
@@ -148,7 +148,8 @@ impl Threads {
         ));
     }
 
-    /// Has the thread for names start one more for `step`. `failed` is the result without a thread.
+    /// Asks the `names` worker to spawn a thread for `step`. If spawning fails, `failed` builds the
+    /// result.
     pub(super) fn run_alone(
         &self,
         results: Arc<Mailbox<Done>>,
@@ -159,7 +160,7 @@ impl Threads {
         let start = move |_: &mut Worker| {
             let back = Arc::clone(&results);
             let run = move || counted.finish(&back, step());
-            if let Err(error) = crew::spawn("name", run) {
+            if let Err(error) = thread_group::spawn("name", run) {
                 threads.count(Thread::Names).finish(&results, failed(error));
             }
         };
@@ -192,7 +193,8 @@ fn work(orders: &Receiver<Order>) {
                 slow.push_back(step);
                 continue;
             }
-            // One write is enough for all elections. With slow fsyncs, the others would hold it up.
+            // Only the newest election state needs writing. Older ones would delay it on a slow
+            // disk.
             Ok((Thread::Votes, step)) => {
                 orders.try_iter().last().map_or(step, |(_, newest)| newest)
             }

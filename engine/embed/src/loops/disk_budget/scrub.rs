@@ -1,43 +1,43 @@
 //! The scrub's share of the disk. Nothing waits for the scrub, so it yields more than other work.
 
 use super::DiskBudget;
-use crate::crew;
+use crate::thread_group;
 use quorate_raft::Instant;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// Beside appends, the scrub reads for one part in so many of the time.
+/// While clients are appending, the scrubber reads for at most 1/20 of the time.
 const TIME_PER_READING: u64 = 20;
 
-/// A stall of the disk must not stop the scrub for long.
-const REST_MAX_MS: u64 = 5_000;
+/// Maximum pause between scrub reads, so that one disk stall cannot halt scrubbing for long.
+const PAUSE_MAX_MS: u64 = 5_000;
 
-/// Between two checks whether the node stops.
+/// Interval between shutdown checks during a pause.
 const CHECK: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Default)]
-pub(crate) struct ScrubRest {
+pub(crate) struct ScrubThrottle {
     until: Instant,
-    /// The bytes of the log after the last read.
+    /// Total bytes written to the log as of the previous scrub read.
     log_bytes: u64,
 }
 
-impl ScrubRest {
-    /// Runs `read` once the rest after the last one is over.
+impl ScrubThrottle {
+    /// Waits for the pause caused by the previous read, then runs `read`.
     #[allow(clippy::disallowed_methods)] // on the scrub's own thread
     pub(crate) fn run<T>(&mut self, budget: &DiskBudget, read: impl FnOnce() -> T) -> T {
-        while budget.clock.instant() < self.until && !crew::is_over() {
+        while budget.clock.instant() < self.until && !thread_group::is_stopping() {
             std::thread::sleep(CHECK);
         }
         std::thread::sleep(budget.pause());
         let _step = budget.others.begin();
         let start = budget.clock.instant();
         let result = read();
-        // Rare appends seldom meet a read, so those since the last one count too.
+        // Infrequent appends rarely overlap a read, so count all appends since the previous read.
         let log_bytes = budget.log_bytes.load(Relaxed);
         if log_bytes > std::mem::replace(&mut self.log_bytes, log_bytes) {
             let read_ms = budget.clock.instant().ms_since(start);
-            self.until = start.plus_ms((read_ms * TIME_PER_READING).min(REST_MAX_MS));
+            self.until = start.plus_ms((read_ms * TIME_PER_READING).min(PAUSE_MAX_MS));
         }
         result
     }
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn scrub_rests_only_while_the_log_grows() {
-        let (budget, mut rest) = (DiskBudget::default(), ScrubRest::default());
+        let (budget, mut rest) = (DiskBudget::default(), ScrubThrottle::default());
         let read_beside = |appended| {
             budget.log_bytes.fetch_add(appended, Relaxed);
             std::thread::sleep(Duration::from_millis(5));

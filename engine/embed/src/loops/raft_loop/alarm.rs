@@ -1,9 +1,9 @@
-//! The files of an alarm of differing states. A thread of its own writes and watches them.
+//! Persists the alarm that is raised when the voters' states diverge.
 //!
-//! The alarm lasts as long as its file, so no restart ends it. The operator ends it by removing
-//! the file.
+//! The alarm lasts as long as its file exists, so it survives restarts. The operator clears it by
+//! removing the file. A dedicated thread writes and watches the file.
 
-use crate::crew;
+use crate::thread_group;
 use quorate_config::meta_properties::write_durably;
 use quorate_raft::Offset;
 use quorate_replica::replica::Replica;
@@ -14,27 +14,29 @@ use std::time::Duration;
 use std::{fs, io};
 
 const ALARM_FILE: &str = "state-alarm";
-/// The first snapshot that differed from another one. The leader's may replace a right state.
+/// The file that preserves the first divergent snapshot, because the leader's snapshot may
+/// overwrite a correct state.
 const DISPUTED_FILE: &str = "state-disputed.backup";
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 enum Task {
     Raise(Offset),
     End,
-    /// Keep this snapshot as the disputed one.
+    /// Preserves the given snapshot as evidence of the divergence.
     Keep(PathBuf),
 }
 
 pub(super) struct Alarm {
     dir: PathBuf,
-    /// The tasks of the thread, and its word that the file was removed. An alarm starts it.
+    /// Channels to the lazily started alarm thread: one for tasks, and one that reports the alarm
+    /// file's removal.
     thread: Option<(Sender<Task>, Receiver<()>)>,
     is_raised: bool,
     has_disputed_file: bool,
 }
 
 impl Alarm {
-    /// Continues the alarm of an earlier start.
+    /// Creates the alarm state, and raises the alarm again if its file exists from a previous run.
     pub(super) fn resume(dir: &Path, agent: &mut Agent) -> Self {
         if let Ok(bytes) = fs::read(dir.join(ALARM_FILE)) {
             let text = String::from_utf8_lossy(&bytes);
@@ -54,7 +56,8 @@ impl Alarm {
         }
     }
 
-    /// Follows the agent's last report. Call it before the agent's turn.
+    /// Synchronizes the alarm files with the agent's latest report. Must be called before the agent
+    /// runs in each iteration.
     pub(super) fn follow(&mut self, agent: &mut Agent, replica: &Replica) {
         let Some(offset) = replica.machine_report().and_then(|one| one.differs_at) else {
             if std::mem::take(&mut self.is_raised) {
@@ -83,7 +86,7 @@ impl Alarm {
         if self.thread.is_none() {
             let ((tasks, to_do), (removed, removals)) = (channel(), channel());
             let dir = self.dir.clone();
-            let started = crew::spawn("alarm", move || keep_files(&dir, &to_do, &removed));
+            let started = thread_group::spawn("alarm", move || keep_files(&dir, &to_do, &removed));
             self.thread = started.is_ok().then_some((tasks, removals));
         }
         matches!(&self.thread, Some((tasks, _)) if tasks.send(task).is_ok())

@@ -8,10 +8,11 @@ use quorate_replica::member::Stage;
 use quorate_ring::{Completion, CompletionKind, Wait};
 
 impl RaftLoop {
-    /// Submits, waits and takes the completions. Returns the time of the last one.
+    /// Submits I/O and handles completions until the member needs to run. Returns the time of the
+    /// last wake-up.
     ///
-    /// The end of a write only starts the fsync, so the wait goes on after it.
-    pub(super) fn wait_for_news(
+    /// A completed write only starts the fsync, so it does not end the wait.
+    pub(super) fn wait_for_events(
         &mut self,
         mut now: Now,
         mut worked: Instant,
@@ -54,13 +55,14 @@ impl RaftLoop {
         Instant::earliest([
             of_member,
             of_log,
+            self.peers.next_deadline(),
             self.controllers.next_deadline(),
             of_clients,
         ])
     }
 }
 
-/// Whether a write ended, and nothing else except successful sends.
+/// Returns whether `completions` has at least one disk write, and otherwise only successful sends.
 fn are_only_writes(completions: &[Completion]) -> bool {
     let kinds = completions.iter().map(|completion| &completion.kind);
     let mut others = kinds

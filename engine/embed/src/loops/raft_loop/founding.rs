@@ -1,18 +1,19 @@
-//! Tells the operator of a node with `quorum.founding=all` what it waits for, why it does not vote,
-//! and whether its list of voters is out of date.
+//! Bootstrap diagnostics for `quorum.founding=all`: which voters the node is waiting for, why it
+//! does not vote, and whether its configured voter list is out of date.
 
 use super::RaftLoop;
 use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{Awaited, Instant, NodeId, Raft, Voter, VoterSet};
 use quorate_replica::Now;
 
-/// The time between two looks, and before the first one.
+/// Interval between bootstrap checks, and the delay before the first one.
 const LOOK_EVERY_MS: u64 = 500;
 
-/// A wait that lasts is logged again after this time.
+/// Interval at which an unchanged waiting message is logged again.
 const REPEAT_MS: u64 = 60_000;
 
-/// An older refusal may be that of an earlier start of the node, which had another mistake.
+/// Maximum age of a peer rejection that is still considered. An older one may predate the peer's
+/// restart.
 const REFUSAL_MS: u64 = 5_000;
 
 const OTHER_LIST: &str = "its list of first voters differs from this node's, so no quorum begins. \
@@ -21,7 +22,7 @@ const OTHER_LIST: &str = "its list of first voters differs from this node's, so 
 const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. It has records, \
                             has heard of a quorum, or runs without quorum.founding=all";
 
-/// The reports that this loop has logged.
+/// The bootstrap diagnostics already logged, kept to avoid repeats.
 pub(super) struct Reports {
     /// The voters of the configuration.
     listed: VoterSet,
@@ -31,12 +32,12 @@ pub(super) struct Reports {
     difference: Option<String>,
     /// The nodes that were reported as problems.
     refused: Vec<NodeId>,
-    /// The nodes that were awaited at the last look.
+    /// The nodes that bootstrap was waiting for at the previous check.
     awaited: Vec<(NodeId, Awaited)>,
 }
 
 impl RaftLoop {
-    /// Has the loop report on the founding, if it needs all of the `listed` voters.
+    /// Enables bootstrap diagnostics if `listed` holds the voters that must all be present.
     pub(crate) fn with_first_voters(mut self, listed: Option<VoterSet>) -> Self {
         self.founding = listed.map(|listed| Reports {
             listed,
@@ -62,10 +63,10 @@ impl RaftLoop {
         let awaited = raft.awaited_voters(now);
         let before = std::mem::replace(&mut reports.awaited, awaited.clone());
         let causes = awaited.iter().filter_map(|(id, why)| match why {
-            // Its ids differ, and that problem shows both lists.
+            // The peer's voter ids differ, which is already reported with both lists.
             _ if is_refused(raft, now, *id) => None,
             Awaited::Silent => None,
-            // It may have begun this very quorum a moment ago.
+            // The peer may have just bootstrapped this same quorum.
             Awaited::NotFounding if !before.contains(&(*id, *why)) => None,
             Awaited::OtherList => Some((*id, OTHER_LIST)),
             Awaited::NotFounding => Some((*id, NOT_FOUNDING)),
@@ -82,16 +83,16 @@ impl RaftLoop {
             problems.report(now, Problem::new(ProblemKind::Refused, id, address, text));
             reports.refused.push(id);
         }
-        reports.tell_wait(now, wait(raft, now, &awaited));
+        reports.log_wait(now, wait(raft, now, &awaited));
         if is_current(raft) {
-            warn_of_news(&mut reports.role, role(raft));
-            warn_of_news(&mut reports.difference, difference(raft, &reports.listed));
+            warn_if_changed(&mut reports.role, role(raft));
+            warn_if_changed(&mut reports.difference, difference(raft, &reports.listed));
         }
     }
 }
 
 impl Reports {
-    fn tell_wait(&mut self, now: Instant, text: Option<String>) {
+    fn log_wait(&mut self, now: Instant, text: Option<String>) {
         let is_known = |(known, at): &(String, Instant)| {
             Some(known) == text.as_ref() && now.ms_since(*at) < REPEAT_MS
         };
@@ -104,7 +105,7 @@ impl Reports {
     }
 }
 
-fn warn_of_news(known: &mut Option<String>, text: Option<String>) {
+fn warn_if_changed(known: &mut Option<String>, text: Option<String>) {
     if let Some(text) = text.as_ref().filter(|_| *known != text) {
         tracing::warn!("{text}");
     }
@@ -115,7 +116,8 @@ fn is_refused(raft: &Raft, now: Instant, id: NodeId) -> bool {
     (raft.refused_peers()).any(|one| one.replica.id == id && now.ms_since(one.at) < REFUSAL_MS)
 }
 
-/// Whether the log names the voters, and no later record is known to follow.
+/// Returns whether the log has a voter set, no reassignment is running and this node is not known
+/// to lag.
 fn is_current(raft: &Raft) -> bool {
     let lags = (raft.following()).is_some_and(|own| !own.has_committed(raft.log_end_offset()));
     !lags && (raft.voters_record()).is_some_and(|record| record.reassignment.is_none())
@@ -126,7 +128,7 @@ fn list<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
     Vec::from_iter(voters.into_iter().map(entry)).join(",")
 }
 
-/// The reason that an empty node has no quorum yet.
+/// Returns a message that explains why an empty node has no quorum yet.
 fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<String> {
     let has_leader = (raft.following()).is_some_and(|own| own.fetch_deadline > now);
     if raft.awaits_existing_quorum() && !has_leader {
@@ -145,7 +147,7 @@ fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<Stri
         .then(|| format!("waiting for {voters}: a new quorum begins when all its voters run"))
 }
 
-/// The command that makes a later node a voter.
+/// Returns advice on how to promote this node, if it is an observer.
 fn role(raft: &Raft) -> Option<String> {
     let id = raft.node_id();
     raft.voters().get(id).is_none().then(|| {
@@ -153,7 +155,8 @@ fn role(raft: &Raft) -> Option<String> {
     })
 }
 
-/// The listed voters could begin a second quorum if all of them lost their disks.
+/// Returns a warning if the configured voters differ from those in the log. The configured ones
+/// could bootstrap a second quorum if they all lost their disks.
 fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
     let is_listed = |voter: &Voter| listed.get(voter.key.id).is_some();
     // As after `quorate recover`. A shorter list would be less safe.

@@ -1,11 +1,11 @@
-//! Gives a node that was formatted without a cluster id the id of its quorum.
+//! Adopts the quorum's cluster id on a node that was formatted without one.
 //!
-//! A log that names the voters names the cluster too. With fixed voters no record does: a follower
-//! takes the id of its leader, and a leader that of any voter. If no voter has one, the leader
-//! makes it from the id of the history. So two leaders never make two ids.
+//! A log that stores the voters also stores the cluster id. With static voters, a follower takes
+//! its leader's id, and a leader takes any voter's. If no voter has one, the leader derives it from
+//! the history id, so that successive leaders agree.
 
 use super::RaftLoop;
-use crate::crew;
+use crate::thread_group;
 use quorate_config::meta_properties::Meta;
 use quorate_config::uuid;
 use quorate_net::raft_wire::Identity;
@@ -19,7 +19,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub struct OpenCluster(pub Option<PathBuf>);
 
 impl RaftLoop {
-    /// Takes the id once the quorum has one. The node refuses other clusters from then on.
+    /// Adopts and persists the quorum's cluster id once it is known. The node rejects other
+    /// clusters from then on.
     pub(super) fn adopt_cluster(&mut self) {
         if self.open_cluster.0.is_some()
             && let Some(id) = self.agreed_cluster()
@@ -55,14 +56,14 @@ impl RaftLoop {
         if let Some(id) = voters.clone().find_map(|id| self.peers.cluster_of(id)) {
             return Some(id.to_owned());
         }
-        // Kafka's nodes have an id, and do not say it.
+        // Kafka nodes have a cluster id but do not announce it.
         let directory = self.member.service.directory_mut();
         let history = raft.history();
         (history.id != 0 && !voters.any(|id| directory.is_kafka(id))).then(|| cluster_of(history))
     }
 }
 
-/// The cluster id that belongs to a history, in the form of Kafka's ids.
+/// Derives a Kafka-style cluster id from a log history id.
 fn cluster_of(history: HistoryId) -> String {
     let spread = history.id.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ history.origin;
     // With the first bit set, the text could begin with a dash and look like an option.
@@ -79,7 +80,7 @@ fn store(dir: PathBuf, id: String) {
             dir.display()
         ),
     };
-    let _ = crew::spawn("cluster", write);
+    let _ = thread_group::spawn("cluster", write);
 }
 
 #[allow(clippy::disallowed_methods)] // only for people who read the file

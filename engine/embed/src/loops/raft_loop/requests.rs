@@ -1,6 +1,6 @@
-//! Takes the requests of peers and clients in.
+//! Reads and dispatches peer and client requests, up to a limit per iteration.
 
-use super::work::Taken;
+use super::work::WorkBuffers;
 use super::{RaftLoop, processes};
 use crate::loops::raft_service::Routed;
 use quorate_net::LastRequest;
@@ -14,26 +14,26 @@ use quorate_wire::ApiRequest;
 use quorate_wire::frame::LARGE_FRAME_BYTES;
 use std::sync::Arc;
 
-/// One turn's limit for clients' requests, in bytes of Produce: bounds the time until its
+/// Limit on client requests per iteration, in equivalent Produce bytes. It bounds the delay before
 /// sends and writes are submitted.
-const TURN_BYTES: usize = 1024 * 1024;
+const ITERATION_BYTES: usize = 1024 * 1024;
 
-/// Requests of peers in one turn.
-const PEER_REQUESTS_PER_TURN: usize = 256;
+/// Maximum number of peer requests per iteration.
+const PEER_REQUESTS_PER_ITERATION: usize = 256;
 
-/// Connections share them by their numbers.
-type Places = [LastRequest; 16];
+/// Reusable request slots, selected by connection number.
+type RequestSlots = [LastRequest; 16];
 
-/// The last requests. The next ones are read into their memory.
+/// Recently decoded requests, whose memory is reused for the next ones.
 #[derive(Default)]
 pub(super) struct LastRequests {
-    pub peers: Places,
-    pub clients: Places,
+    pub peers: RequestSlots,
+    pub clients: RequestSlots,
 }
 
 impl RaftLoop {
-    pub(super) fn serve_peers(&mut self, now: Now, places: &mut Places) {
-        for _ in 0..PEER_REQUESTS_PER_TURN {
+    pub(super) fn serve_peers(&mut self, now: Now, places: &mut RequestSlots) {
+        for _ in 0..PEER_REQUESTS_PER_ITERATION {
             if !self.controllers.has_ready() {
                 return;
             }
@@ -70,14 +70,15 @@ impl RaftLoop {
         }
     }
 
-    /// Returns the time of the newest request: it may have come after this turn began.
+    /// Serves client requests up to the iteration's limit. Returns the updated time, since a
+    /// request may have arrived after the iteration began.
     pub(super) fn serve_clients(
         &mut self,
         mut now: Now,
-        places: &mut Places,
-        taken: &mut Taken,
+        places: &mut RequestSlots,
+        taken: &mut WorkBuffers,
     ) -> Now {
-        let mut left = TURN_BYTES;
+        let mut left = ITERATION_BYTES;
         while left > 0
             && !self.is_held_back()
             && let Some(clients) = &mut self.clients
@@ -86,14 +87,15 @@ impl RaftLoop {
         {
             left = left.saturating_sub(origin.weight(request));
             self.serve_client(now, Lane::Clients, origin, request);
-            // No budget counts what stays in a place.
+            // Free large requests, because no memory budget covers the reusable slots.
             if origin.frame_bytes >= LARGE_FRAME_BYTES {
                 drop(request.take());
             }
-            // At once, so that a connection's unread responses hold its next request back.
+            // Respond now, so that unread responses apply backpressure to the connection's next
+            // request.
             self.carry_out(now, taken);
         }
-        // Another lane first each turn: one that is never empty must not keep the others waiting.
+        // Rotate the starting lane, so that a busy client loop cannot starve the others.
         self.lanes_served = self.lanes_served.wrapping_add(1);
         let lanes = self.lanes.len();
         let first = self.lanes_served;
@@ -118,7 +120,7 @@ impl RaftLoop {
         now
     }
 
-    /// Clients that left are not read for any more.
+    /// Discards the pending requests of closed connections.
     pub(super) fn forget_gone(&mut self, now: Now) {
         let Member {
             replica, service, ..

@@ -2,8 +2,8 @@
 
 use super::RaftLoop;
 use super::alarm::Alarm;
-use crate::crew;
 use crate::link::{LoopEnd, STOPPED_BY_PROGRAM};
+use crate::thread_group;
 use quorate_raft::Instant;
 use quorate_replica::Now;
 use quorate_replica::member::Stage;
@@ -12,20 +12,20 @@ use quorate_state::driver::{Agent, Spec};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-/// Calls of the program in one turn, so that votes and Fetches get theirs.
-const CALLS_PER_TURN: usize = 2048;
-/// A stop waits this long for the open calls, or for a leader that could serve them.
+/// Maximum number of application calls per iteration, so that votes and Fetches are not starved.
+const CALLS_PER_ITERATION: usize = 2048;
+/// Time that a graceful stop waits for open calls while there is a leader.
 const DRAIN_MS: u64 = 3_000;
 const DRAIN_WITHOUT_LEADER_MS: u64 = 1_000;
-/// The end of a call wakes no loop.
+/// Polling interval while draining open calls, whose completion does not wake the loop.
 const DRAIN_LOOK_MS: u64 = 2;
 
-/// The agent, and the queues around it.
+/// The raft loop's side of an embedded state machine: the agent that handles calls, and its queues.
 pub(crate) struct State {
     pub agent: Agent,
     end: LoopEnd,
     alarm: Alarm,
-    /// Since when a stop waits for the open calls, and when it looks again.
+    /// The start time of a graceful stop's drain phase, and the time of the next poll.
     draining: Option<(Instant, Instant)>,
 }
 
@@ -44,7 +44,8 @@ impl State {
         Instant::earliest([self.agent.deadline(replica), look_at])
     }
 
-    /// Whether the open calls of a node that stops have ended, or have had their time.
+    /// Returns whether shutdown may proceed, because all open calls have finished or the drain
+    /// timed out.
     fn is_drained(&mut self, now: Instant, has_leader: bool) -> bool {
         let since = self.draining.map_or(now, |(since, _)| since);
         let limit_ms = match has_leader {
@@ -60,7 +61,8 @@ impl State {
 }
 
 impl RaftLoop {
-    /// Passes calls and reports to the agent, and carries its work out.
+    /// Feeds application calls and apply results to the state machine's agent, and executes its
+    /// output.
     #[inline(never)]
     pub(super) fn serve_state(&mut self, now: Now) {
         let Some(mut state) = self.state.take() else {
@@ -70,7 +72,7 @@ impl RaftLoop {
             agent, end, alarm, ..
         } = &mut *state;
         alarm.follow(agent, &self.member.replica);
-        if crew::is_over() {
+        if thread_group::is_stopping() {
             // Another thread has panicked. It may be the one that would close the log.
             self.member.fail(now);
         }
@@ -81,20 +83,20 @@ impl RaftLoop {
         while let Some(report) = end.link.reports.pop() {
             agent.on_report(now, replica, report);
         }
-        for call in std::iter::from_fn(|| end.link.calls.pop()).take(CALLS_PER_TURN) {
+        for call in std::iter::from_fn(|| end.link.calls.pop()).take(CALLS_PER_ITERATION) {
             agent.on_call(now, replica, call);
         }
         if !end.link.calls.is_empty() {
             end.link.wake_loop();
         }
         agent.turn(now, replica, is_leaving);
-        // An empty list of orders wakes the thread of the state too.
+        // Even an empty batch wakes the apply thread for local reads.
         if !agent.out.orders.is_empty() || !agent.out.local_reads.is_empty() {
             for read in agent.out.local_reads.drain(..) {
                 end.link.local_reads.push(read);
             }
             let spare = end.link.spare_orders.pop().unwrap_or_default();
-            // The thread of the state ends early only with a panic.
+            // The apply thread exits early only after a panic.
             let _ = end
                 .orders
                 .send(std::mem::replace(&mut agent.out.orders, spare));
@@ -129,7 +131,8 @@ impl RaftLoop {
         self.state = Some(state);
     }
 
-    /// A node without a state machine could neither make its snapshots nor guard its log.
+    /// Stops a plain server whose log belongs to a state machine, since it could neither snapshot
+    /// nor protect that log.
     pub(super) fn check_plain_log(&mut self, now: Now) {
         let log = self
             .member
@@ -141,7 +144,8 @@ impl RaftLoop {
         }
     }
 
-    /// The log is sound, so the node hands over and closes it as usual.
+    /// Stops the node gracefully for `reason`. The log is intact, so leadership is transferred and
+    /// the log is closed normally.
     fn refuse_to_run(&mut self, now: Now, reason: &str) {
         if self.refusal.is_none() {
             tracing::error!("the node stops: {reason}");
@@ -150,9 +154,9 @@ impl RaftLoop {
         }
     }
 
-    /// Ends the calls that are still open.
+    /// Fails the application calls that are still open at shutdown.
     pub(super) fn close_state(&mut self) {
-        if let Some(mut state) = self.state.take().filter(|_| !crew::is_over()) {
+        if let Some(mut state) = self.state.take().filter(|_| !thread_group::is_stopping()) {
             state.agent.close(
                 self.failure
                     .as_ref()

@@ -1,4 +1,5 @@
-//! Carries the member's work out. The work of each commit is large, so it stays in its place.
+//! Executes the member's output: sends, responses, log commands and background jobs. Items on the
+//! commit path are large, so they are processed in place.
 
 use super::RaftLoop;
 use crate::loops::repair::RepairTask;
@@ -12,17 +13,17 @@ use quorate_wire::frame::LARGE_FRAME_BYTES;
 use std::collections::VecDeque;
 use std::mem;
 
-/// The memory for work that is being carried out.
+/// Reusable buffers that hold the member's output while it is executed.
 #[derive(Default)]
-pub(super) struct Taken {
+pub(super) struct WorkBuffers {
     emitted: VecDeque<Emitted>,
     responses: Vec<Answer>,
 }
 
 impl RaftLoop {
-    /// Carries the member's actions out.
+    /// Executes all of the member's pending output and sends responses to the client loops.
     #[inline]
-    pub(super) fn carry_out(&mut self, now: Now, taken: &mut Taken) {
+    pub(super) fn carry_out(&mut self, now: Now, taken: &mut WorkBuffers) {
         while self.member.has_work() {
             self.carry_out_some(now, taken);
         }
@@ -34,7 +35,7 @@ impl RaftLoop {
     }
 
     #[inline(never)]
-    fn carry_out_some(&mut self, now: Now, taken: &mut Taken) {
+    fn carry_out_some(&mut self, now: Now, taken: &mut WorkBuffers) {
         if self.member.swap_emitted(&mut taken.emitted) {
             for emitted in taken.emitted.make_contiguous() {
                 self.member.on_emitted(now, emitted);
@@ -97,7 +98,7 @@ impl RaftLoop {
                 let is_unknown = self.member.replica.raft().is_unknown_to_leader();
                 self.peers.announce_voter(is_unknown.then_some(epoch));
             }
-            // The founding names the cause once, and a conflict would repeat it without end.
+            // Bootstrap diagnostics log the cause once, whereas conflicts would repeat endlessly.
             Work::Conflict(..) if self.member.replica.raft().is_in_founding() => {
                 self.observer.metrics().raft.conflicts.add(1);
             }
@@ -141,7 +142,7 @@ impl RaftLoop {
             LogCommand::Trim { start } => {
                 tracing::info!(log_start = %start.offset, "removing old segments of the log");
             }
-            // A restored log passes its gap in this way, and the replica has said so.
+            // A restored log skips its offset gap this way, which the replica has already logged.
             LogCommand::Replace { .. } if self.member.replica.raft().gap() != Gap::Settled => {}
             LogCommand::Replace { at, .. } => {
                 tracing::warn!(
@@ -155,7 +156,8 @@ impl RaftLoop {
         self.log.on_command(command);
     }
 
-    /// Consumers at the end of the log get equal responses. Returns how many of the first did.
+    /// Encodes a leading run of identical Fetch responses once for all their consumers. Returns the
+    /// run's length, or `None` if nothing can be shared.
     fn hand_out_shared(&mut self, answers: &mut [Answer]) -> Option<usize> {
         fn fetch(answer: &Answer) -> Option<&FetchResponse> {
             match (answer.lane, answer.response()?) {

@@ -1,17 +1,19 @@
-//! Decides whether the given directories prove that no committed record is missing.
+//! Decides whether the surviving directories prove that no committed record is missing.
 //!
-//! A committed record is on a majority of the voters. Those voters may be the known ones with one
-//! more or one less, because a change needs only a majority of its result. More than half of the
-//! known voters meet each such majority. Exactly half do not.
+//! A committed record is stored on a majority of the voters. The real voter set may have one more
+//! or one fewer member than the known set, because a membership change needs only a majority of the
+//! new set. More than half of the known voters intersect every such majority, but exactly half may
+//! not.
 
-use super::Given;
+use super::SurvivingDir;
 use quorate_raft::{DirectoryId, NodeId, ReplicaKey};
 use quorate_storage::{LoggedSet, Survivor};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// Why committed records may be missing from the log of `best`. `None`: none is.
-pub(super) fn doubt(given: &[Given], best: &Given) -> Option<String> {
+/// Explains why the log of `best` may lack committed records, or returns `None` if it provably has
+/// all of them.
+pub(super) fn loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Option<String> {
     let survivor = &best.remains.survivor;
     let voters: Vec<ReplicaKey> = match &survivor.voters {
         Some(set) => set.voters.voters.iter().map(|voter| voter.key).collect(),
@@ -24,7 +26,7 @@ pub(super) fn doubt(given: &[Given], best: &Given) -> Option<String> {
     };
     let (mut counted, mut reasons) = (BTreeSet::new(), Vec::new());
     for one in given {
-        match objection(one, given, &voters) {
+        match exclusion_reason(one, given, &voters) {
             None => drop(counted.insert(one.meta.node_id)),
             Some(reason) => reasons.push(format!(" {} {reason}.", one.dir.display())),
         }
@@ -53,20 +55,27 @@ pub(super) fn doubt(given: &[Given], best: &Given) -> Option<String> {
     ))
 }
 
-/// Whether `one` shows that the log of `best` may have left that of the quorum.
-fn contradicts(one: &Given, best: &Given) -> bool {
+/// Returns whether `one` holds evidence that the log of `best` lacks records or diverged from the
+/// quorum's.
+fn contradicts(one: &SurvivingDir, best: &SurvivingDir) -> bool {
     if best.remains.lacks_committed_of(&one.remains) {
         return true;
     }
     let (log, best) = (&one.remains.survivor, &best.remains.survivor);
     let named_at = |log: &Survivor| log.voters.as_ref().map(|set| set.offset);
-    // Release 0.2.0 recovers without a new history. Its only voter stands in the place of records.
+    // Release 0.2.0 recovers without starting a new history, so its single-voter record may occupy
+    // an offset at which other logs have data.
     let is_alone = |set: &LoggedSet| set.voters.voters.len() == 1 && log.log_end > set.offset;
     best.voters.as_ref().is_some_and(is_alone) && named_at(log) < named_at(best)
 }
 
-/// Why a directory may lack records that its node has acknowledged as a voter.
-fn objection(one: &Given, given: &[Given], voters: &[ReplicaKey]) -> Option<&'static str> {
+/// Returns the reason why `one` does not count towards the majority, if any. It counts only if it
+/// provably has all records that its voter acknowledged.
+fn exclusion_reason(
+    one: &SurvivingDir,
+    given: &[SurvivingDir],
+    voters: &[ReplicaKey],
+) -> Option<&'static str> {
     const REPLACED: &str = "does not count, because its voter had another directory";
     let (id, directory) = (one.meta.node_id, DirectoryId(one.meta.directory_id));
     let Some(voter) = voters.iter().find(|voter| voter.id == id) else {
@@ -91,7 +100,7 @@ fn objection(one: &Given, given: &[Given], voters: &[ReplicaKey]) -> Option<&'st
     if voter.directory_id != DirectoryId::UNDEFINED {
         return (voter.directory_id != directory).then_some(REPLACED);
     }
-    // The log does not name the directories of fixed voters, but the other voters remember them.
+    // The log has no directory IDs for static voters, but the other voters remember them.
     let others = given.iter().filter(|other| other.meta.node_id != id);
     let holders = others.clone().flat_map(|other| &other.remains.holders);
     let mut known = holders.filter(|holder| holder.id == id).peekable();

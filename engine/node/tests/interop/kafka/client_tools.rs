@@ -1,11 +1,12 @@
-//! Kafka's tools for records, groups and topics, on a quorum whose leader is killed.
+//! Runs Kafka's tools for records, groups and topics against a quorum whose leader is killed.
 
 use crate::common::{
-    Finished, TOPIC, TestResult, committed_offset, read_all, run, s, scratch_dir, voters,
+    FailureDetection, Finished, TOPIC, TestResult, WAIT_LIMIT, committed_offset, read_all, run,
+    scratch_dir, voters,
 };
-use crate::group::{wait_for_commit, wait_for_members};
-use crate::program::Program;
-use crate::toolchain::{Ready, Toolchain};
+use crate::interop::group::{wait_for_commit, wait_for_members};
+use crate::interop::program::Program;
+use crate::interop::toolchain::{Ready, Toolchain};
 use quorate_testbed::Voters;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -21,20 +22,21 @@ struct Tools {
 }
 
 impl Tools {
-    fn start() -> TestResult<Self> {
+    fn start(detection: FailureDetection) -> TestResult<Self> {
         let kafka = Toolchain::Kafka.prepare();
-        let voters = voters(3).start()?;
+        let voters = voters(3).detection(detection).start()?;
         Ok(Self { kafka, voters })
     }
 
-    /// Returns the next leader.
+    /// Kills the leader and returns the id of its successor.
     fn kill_leader(&mut self) -> TestResult<i32> {
         let old = self.voters.leader()?;
         self.voters.kill(old.leader_id)?;
         Ok(self.voters.leader_after(old.leader_epoch)?.leader_id)
     }
 
-    /// `TOPIC` in the arguments stands for the topic's name.
+    /// Builds the command of a Kafka tool, replacing `TOPIC` in the arguments with the topic's
+    /// name.
     fn command(&self, class: &str, arguments: &str) -> Command {
         let mut command = self
             .kafka
@@ -45,10 +47,11 @@ impl Tools {
     }
 
     fn run(&self, class: &str, arguments: &str) -> Finished {
-        run(self.command(class, arguments), "", s(120))
+        run(self.command(class, arguments), "", WAIT_LIMIT)
     }
 
-    /// The tool must succeed and print `expected`. Any white space counts as one space.
+    /// Asserts that a tool succeeds and prints `expected`. Consecutive whitespace counts as one
+    /// space.
     #[track_caller]
     fn prints(&self, class: &str, arguments: &str, expected: &str) {
         let printed = self.run(class, arguments).expect_success();
@@ -66,7 +69,7 @@ fn events(lines: &[String], name: &str) -> Vec<Value> {
 
 #[test]
 fn the_verifiable_clients_and_the_console_consumer_lose_nothing_in_a_leader_kill() -> TestResult {
-    let mut tools = Tools::start()?;
+    let mut tools = Tools::start(FailureDetection::Default)?;
     let start = |class, arguments| Program::start(tools.command(class, arguments), &[]);
     let mut console = start(CONSOLE, "--topic TOPIC --from-beginning");
     let consumer = start(
@@ -115,9 +118,10 @@ fn the_verifiable_clients_and_the_console_consumer_lose_nothing_in_a_leader_kill
 
 #[test]
 fn a_groups_offset_outlives_the_leader_and_can_be_reset_and_deleted() -> TestResult {
-    let mut tools = Tools::start()?;
+    // The console producer retries only three times, which may not outlast an election.
+    let mut tools = Tools::start(FailureDetection::Fixed)?;
     let producer = tools.command("ConsoleProducer", "--topic TOPIC");
-    run(producer, "one\ntwo\n", s(120)).expect_success();
+    run(producer, "one\ntwo\n", WAIT_LIMIT).expect_success();
     let read = "--topic TOPIC --from-beginning --group shop --max-messages 2";
     tools.prints(CONSOLE, read, "one two");
     tools.kill_leader()?;
@@ -147,7 +151,8 @@ fn a_groups_offset_outlives_the_leader_and_can_be_reset_and_deleted() -> TestRes
 
 #[test]
 fn tools_measure_describe_and_explain_refusals_after_a_leader_kill() -> TestResult {
-    let mut tools = Tools::start()?;
+    // The expected output names the leader, so it must not change a second time.
+    let mut tools = Tools::start(FailureDetection::Fixed)?;
     let leader = tools.kill_leader()?;
     let records = "--topic TOPIC --num-records 200";
     let write = format!("{records} --record-size 100 --throughput -1");
@@ -196,7 +201,7 @@ fn tools_measure_describe_and_explain_refusals_after_a_leader_kill() -> TestResu
     ] {
         let mut command = tools.command(class, arguments);
         command.current_dir(dir.path());
-        let refused = run(command, "", s(120));
+        let refused = run(command, "", WAIT_LIMIT);
         let said = refused.stdout + &refused.stderr;
         assert!(said.contains(reason), "{class}: {said}");
     }

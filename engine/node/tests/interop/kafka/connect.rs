@@ -1,13 +1,14 @@
-//! Kafka Connect in standalone mode, with the connectors of `Numbers.java`.
+//! Runs Kafka Connect in standalone mode, with the connectors in `Numbers.java`.
 
-use crate::common::{TOPIC, TestResult, scratch_dir, voters};
-use crate::group::wait_for_commit;
-use crate::program::Program;
-use crate::toolchain::Toolchain;
+use crate::common::{TOPIC, TestResult, fault_voters, scratch_dir};
+use crate::interop::group::wait_for_commit;
+use crate::interop::program::Program;
+use crate::interop::toolchain::Toolchain;
 use std::collections::HashSet;
 use std::fs;
 
-/// Records before the kill, and offsets after it.
+/// The number of records that the sink reads before the kill, and of offsets that it commits after
+/// it.
 const RECORDS: usize = 200;
 
 #[test]
@@ -18,7 +19,7 @@ fn a_sink_gets_every_record_of_a_source_while_the_leader_is_killed() -> TestResu
     let services = plugin.join("META-INF/services");
     fs::create_dir_all(&services)?;
     kafka.compile("Numbers.java", &plugin);
-    let mut voters = voters(3).start()?;
+    let mut voters = fault_voters(3).start()?;
     let worker = format!(
         "bootstrap.servers={}\nlisteners=http://127.0.0.1:{}\n\
          plugin.path=plugins\nplugin.discovery=service_load\n\

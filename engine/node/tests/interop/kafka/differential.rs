@@ -1,11 +1,12 @@
-//! The same requests to Kafka's raft server and to ours, and the responses field by field.
+//! Sends the same requests to Kafka's raft server and to Quorate, and compares the responses.
 //!
-//! Both are voter 1 of 1, 2 and 3. The other two take connections and say nothing, and no timer
-//! ends within the test: only requests change a state. Each script begins in an epoch of its own.
+//! Each server is voter 1 of three. The other two voters accept connections but never respond, and
+//! no timer expires during the test, so only requests change a server's state. Each script of
+//! requests begins in a new epoch.
 
-use crate::common::{TestResult, s, voter, voters, wait_for};
-use crate::quorum::{RAFT_CLUSTER_ID, RAFT_TOPIC, RAFT_TOPIC_ID};
-use crate::toolchain::{Toolchain, with};
+use crate::common::{TestResult, WAIT_LIMIT, fixed_voter, wait_for};
+use crate::interop::kafka::quorum::{RAFT_CLUSTER_ID, RAFT_TOPIC, RAFT_TOPIC_ID};
+use crate::interop::toolchain::{Toolchain, with};
 use quorate_client::outbound::Outbound;
 use quorate_raft::{Epoch, NodeId, Offset};
 use quorate_testbed::{Voters, VotersBuilder};
@@ -19,7 +20,7 @@ use std::path::Path;
 
 const SCRIPTS: u32 = 250;
 const REQUESTS_PER_SCRIPT: usize = 8;
-/// Longer than the test.
+/// A timeout that is longer than the test.
 const NEVER_MS: &str = "600000";
 
 /// A connection that sends one request at a time.
@@ -31,9 +32,9 @@ struct Peer {
 
 impl Peer {
     fn connect(address: &str) -> Self {
-        let stream = wait_for("a node listens", s(30), || TcpStream::connect(address).ok());
+        let stream = wait_for("a node listens", || TcpStream::connect(address).ok());
         stream
-            .set_read_timeout(Some(s(20)))
+            .set_read_timeout(Some(WAIT_LIMIT))
             .expect("a socket option");
         stream.set_nodelay(true).expect("a socket option");
         let mut peer = Self {
@@ -71,16 +72,16 @@ impl Peer {
     }
 }
 
-/// Makes scripts. The same seed makes the same ones.
-struct Author {
+/// A deterministic generator of random request scripts.
+struct ScriptGenerator {
     seed: u64,
-    /// The nodes' epoch.
+    /// The current epoch of both servers.
     epoch: i32,
-    /// Where voters 2 and 3 are.
+    /// The ports of voters 2 and 3.
     ports: [u16; 2],
 }
 
-impl Author {
+impl ScriptGenerator {
     fn below(&mut self, bound: u64) -> u64 {
         self.seed = self
             .seed
@@ -93,14 +94,15 @@ impl Author {
         choices[self.below(choices.len() as u64) as usize]
     }
 
-    /// Most often the current one. A larger one is adopted.
+    /// Picks an epoch, usually the current one. A larger epoch becomes the current one.
     fn some_epoch(&mut self) -> i32 {
         let epoch = self.epoch + self.one_of(&[-1, 0, 0, 0, 0, 1]);
         self.epoch = self.epoch.max(epoch);
         epoch
     }
 
-    /// Two leaders of one epoch would stop Kafka's server.
+    /// Returns a fixed leader for each epoch, because Kafka exits if it sees two leaders in one
+    /// epoch.
     fn leader_of(epoch: i32) -> NodeId {
         2 + epoch % 2
     }
@@ -126,7 +128,7 @@ impl Author {
         let pre_vote = self.below(2) == 0;
         let last = self.one_of(&[(0, 0), (0, 0), (0, 0), (1, 5), (-1, 0), (0, -1)]);
         let is_valid = last.0 >= 0 && last.1 >= 0;
-        // A malformed request changes no epoch.
+        // A malformed request does not advance the epoch.
         let epoch = match is_valid {
             true => self.some_epoch(),
             false => self.epoch,
@@ -180,7 +182,8 @@ impl Author {
         })
     }
 
-    /// Names the other voter, so that this one does not stand at once.
+    /// Builds an EndQuorumEpoch request that prefers the other voter, so that the server under test
+    /// does not start an election.
     fn end(&mut self) -> ApiRequest {
         let epoch = self.some_epoch();
         let leader_id = Self::leader_of(epoch);
@@ -205,7 +208,7 @@ impl Author {
     }
 
     fn fetch(&mut self) -> ApiRequest {
-        // A Fetch changes no epoch.
+        // A Fetch request does not advance the epoch.
         let epoch = self.epoch + self.one_of(&[-1, 0, 0, 1]);
         let partition = fetch::FetchPartition {
             current_leader_epoch: Epoch(epoch),
@@ -231,8 +234,8 @@ impl Author {
     }
 }
 
-/// The response as clients understand it: no list of aborted transactions is an empty one.
-fn understood(mut response: ApiResponse) -> ApiResponse {
+/// Replaces a null list of aborted transactions with an empty one, since clients treat both alike.
+fn normalize(mut response: ApiResponse) -> ApiResponse {
     if let ApiResponse::Fetch(fetch) = &mut response {
         let topics = fetch.responses.iter_mut();
         for partition in topics.flat_map(|topic| &mut topic.partitions) {
@@ -242,9 +245,9 @@ fn understood(mut response: ApiResponse) -> ApiResponse {
     response
 }
 
-/// Whether the responses to the last request differ in the one way that is meant: a follower whose
-/// leader has resigned grants pre-votes here, and in Kafka goes on refusing them.
-fn differ_as_meant(script: &[ApiRequest], ours: &ApiResponse, theirs: &ApiResponse) -> bool {
+/// Returns whether the responses to the last request show only the one intended difference. After
+/// its leader has resigned, a Quorate follower grants pre-votes, whereas Kafka refuses them.
+fn is_intended_difference(script: &[ApiRequest], ours: &ApiResponse, theirs: &ApiResponse) -> bool {
     let has_resigned =
         (script.iter()).any(|request| matches!(request, ApiRequest::EndQuorumEpoch(_)));
     let without_grant = |response: &ApiResponse| {
@@ -265,7 +268,7 @@ fn differ_as_meant(script: &[ApiRequest], ours: &ApiResponse, theirs: &ApiRespon
     has_resigned && is_pre_vote && without_grant(ours) == without_grant(theirs)
 }
 
-/// Starts voter 1 of three. Kafka's program and ours get the same configuration, but for `more`.
+/// Starts voter 1 of three. Kafka and Quorate get the same configuration, except for `more`.
 fn start(node: VotersBuilder, others: [u16; 2], more: &str) -> TestResult<Voters> {
     let mut node = node.cluster_id(RAFT_CLUSTER_ID).setting(more).format()?;
     let (own, [two, three]) = (node.peer_address(1), others);
@@ -291,33 +294,37 @@ fn kafka_and_quorate_answer_the_same_scripts_alike() -> TestResult {
     let topic = format!(
         "admin.listener=none\nquorum.topic.name={RAFT_TOPIC}\nquorum.topic.id={RAFT_TOPIC_ID}"
     );
-    let ours = start(voters(1), others, &topic)?;
+    let ours = start(fixed_voter(), others, &topic)?;
     let server = move |config: &Path| {
         let mut server = kafka.command("kafka.tools.TestRaftServer");
         server.args(["--replica-directory-id=KafkaVoterNumber00001A", "--config"]);
         with(server, &[config])
     };
-    let theirs = start(voter().other_program(1, server), others, "admin.listener=")?;
+    let theirs = start(
+        fixed_voter().other_program(1, server),
+        others,
+        "admin.listener=",
+    )?;
 
     let mut nodes = [&ours, &theirs].map(|node| Peer::connect(&node.peer_address(1)));
-    let mut author = Author {
+    let mut generator = ScriptGenerator {
         seed: 1,
         epoch: 0,
         ports: others,
     };
     let mut different = Vec::new();
     for number in 0..SCRIPTS {
-        author.epoch += 10;
-        let epoch = author.epoch;
-        let first = author.vote_for(2, epoch, (0, 0), true);
-        let rest = (0..REQUESTS_PER_SCRIPT).map(|_| author.request());
+        generator.epoch += 10;
+        let epoch = generator.epoch;
+        let first = generator.vote_for(2, epoch, (0, 0), true);
+        let rest = (0..REQUESTS_PER_SCRIPT).map(|_| generator.request());
         let script: Vec<_> = std::iter::once(first)
             .chain(rest.collect::<Vec<_>>())
             .collect();
         for (step, request) in script.iter().enumerate() {
-            let [ours, theirs] = nodes.each_mut().map(|node| understood(node.ask(request)));
+            let [ours, theirs] = nodes.each_mut().map(|node| normalize(node.ask(request)));
             let script = &script[..=step];
-            if ours != theirs && !differ_as_meant(script, &ours, &theirs) {
+            if ours != theirs && !is_intended_difference(script, &ours, &theirs) {
                 different.push(format!(
                     "script {number}, step {step}: {script:#?}\nours: {ours:?}\nKafka's: {theirs:?}"
                 ));

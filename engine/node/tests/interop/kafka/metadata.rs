@@ -1,47 +1,48 @@
-//! A Kafka cluster and one of our nodes beside its controller: an observer that follows the
-//! cluster's metadata, and shows it.
+//! Tests a Quorate observer that replicates the metadata log of a Kafka cluster and displays it.
 
-use crate::common::{Finished, TestResult, quorate, run, s, scratch_dir, voters, wait_for};
-use crate::toolchain::{Ready, Toolchain, with};
-use std::fs::{self, File};
-use std::process::{Child, Stdio};
-use tempfile::TempDir;
+use crate::common::{
+    FailureDetection, Finished, TestResult, WAIT_LIMIT, cluster, fixed_voter, quorate, run, s,
+    wait_for, wait_within,
+};
+use crate::interop::toolchain::{Ready, Toolchain, with};
+use quorate_testbed::{Cluster, Voters};
+use std::fs;
+use std::process::Stdio;
 
-pub const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const OBSERVER: i32 = 2;
 
-/// One Kafka node, broker and controller.
+/// A Kafka node that is both a broker and a controller.
 pub struct Kafka {
     ready: Ready,
-    dir: TempDir,
-    /// HOST:PORT for clients.
+    cluster: Cluster,
+    /// The `HOST:PORT` address of the broker listener.
     pub broker: String,
-    /// HOST:PORT for other nodes.
+    /// The `HOST:PORT` address of the controller listener.
     pub controller: String,
-    child: Child,
 }
 
 impl Kafka {
-    /// Formats a directory and starts the node on it; does not wait for it.
+    /// Formats a directory and starts Kafka on it, without waiting until it serves.
     pub fn start(broker_port: u16, controller_port: u16) -> Self {
         Self::start_as(broker_port, controller_port, false, "")
     }
 
-    /// The same with voters that can change.
+    /// Starts Kafka like [`Self::start`], with a dynamic voter set.
     pub fn start_with_voters_in_log(broker_port: u16, controller_port: u16) -> Self {
         Self::start_as(broker_port, controller_port, true, "")
     }
 
-    /// The same with more settings, a line each.
+    /// Starts Kafka like [`Self::start`], with additional settings, one per line.
     pub fn start_with(broker_port: u16, controller_port: u16, settings: &str) -> Self {
         Self::start_as(broker_port, controller_port, false, settings)
     }
 
     fn start_as(broker_port: u16, controller_port: u16, can_change: bool, settings: &str) -> Self {
         let ready = Toolchain::Kafka.prepare();
-        let dir = scratch_dir();
+        let mut cluster = cluster().expect("a cluster");
         let (broker, controller) = (address(broker_port), address(controller_port));
-        let config = dir.path().join("kafka.properties");
+        let config = cluster.directory().join("kafka.properties");
         let voters = match can_change {
             true => format!("controller.quorum.bootstrap.servers={controller}"),
             false => format!("controller.quorum.voters=1@{controller}"),
@@ -51,7 +52,7 @@ impl Kafka {
              listeners=PLAINTEXT://{broker},CONTROLLER://{controller}\n\
              controller.listener.names=CONTROLLER\nlog.dirs={}\n\
              offsets.topic.replication.factor=1\n{settings}",
-            dir.path().join("data").display()
+            cluster.directory().join("data").display()
         );
         fs::write(&config, text).expect("a configuration");
         let format = ready.command("kafka.tools.StorageTool");
@@ -60,40 +61,28 @@ impl Kafka {
         if can_change {
             format.arg("--standalone");
         }
-        run(format, "", s(60)).expect_success();
-        let log = File::create(dir.path().join("log.txt")).expect("a log file");
+        run(format, "", WAIT_LIMIT).expect_success();
         let mut command = with(ready.command("kafka.Kafka"), &[&config]);
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log);
-        let child = command.spawn().expect("a Kafka node");
+        command.stdin(Stdio::null()).stdout(Stdio::null());
+        cluster.spawn(1, &mut command).expect("a Kafka node");
         Self {
             ready,
-            dir,
+            cluster,
             broker,
             controller,
-            child,
         }
     }
 
     /// Runs one of Kafka's tools.
     pub fn tool(&self, class: &str, arguments: &[&str]) -> Finished {
-        run(with(self.ready.command(class), arguments), "", s(60))
+        run(with(self.ready.command(class), arguments), "", WAIT_LIMIT)
     }
 }
 
-impl Drop for Kafka {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            let log = fs::read_to_string(self.dir.path().join("log.txt")).unwrap_or_default();
-            let lines: Vec<_> = log.lines().collect();
-            let last = lines[lines.len().saturating_sub(40)..].join("\n");
-            eprintln!("--- the end of Kafka's log\n{last}");
-        }
-    }
+/// Configures node 2 as an observer of voter 1, on whose ports the caller then starts Kafka.
+pub fn kafka_with_observer() -> TestResult<Voters> {
+    let nodes = fixed_voter().observers(1).cluster_id(CLUSTER_ID);
+    Ok(nodes.detection(FailureDetection::Fixed).format()?)
 }
 
 fn address(port: u16) -> String {
@@ -102,8 +91,7 @@ fn address(port: u16) -> String {
 
 #[test]
 fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult {
-    // One voter, which is Kafka's, and node 2 without a vote, which is ours.
-    let mut nodes = voters(1).observers(1).cluster_id(CLUSTER_ID).format()?;
+    let mut nodes = kafka_with_observer()?;
     let kafka = Kafka::start(nodes.port(1), nodes.port(1) + 100);
     nodes.start(OBSERVER)?;
 
@@ -121,7 +109,7 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
     let created = kafka.tool("org.apache.kafka.tools.TopicCommand", &topic);
     created.expect_success();
 
-    // Consumers read from the observer, since the controller serves none.
+    // Consumers read from the observer, because Kafka's controller does not serve consumers.
     let client = nodes.address(OBSERVER);
     let tail = [
         "tail",
@@ -139,13 +127,13 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
         "\"name\":\"retention.ms\",\"value\":\"1234567\"}",
     ];
     let shows_all = |text: &str| expected.iter().all(|record| text.contains(record));
-    let told = wait_for("the observer shows the new topic", s(60), || {
-        let finished = quorate(&tail, "", s(30));
+    let told = wait_for("the observer shows the new topic", || {
+        let finished = quorate(&tail, "", WAIT_LIMIT);
         (finished.status.success() && shows_all(&finished.stdout)).then_some(finished.stdout)
     });
     println!("{} records of metadata", told.lines().count());
 
-    // To Kafka it is one of its own.
+    // Kafka must list the node as an ordinary observer.
     let describe = [
         "--bootstrap-controller",
         &kafka.controller,
@@ -162,11 +150,11 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
         "{described}"
     );
 
-    // What it has is a snapshot of the cluster's metadata to Kafka.
+    // Kafka must be able to read the observer's checkpoint as a metadata snapshot.
     let to = nodes.data_dir(1);
     let to = to.to_string_lossy();
     let checkpoint = ["checkpoint", "--bootstrap-server", &client, "--to", &to];
-    let checkpoint = quorate(&checkpoint, "", s(30)).expect_success();
+    let checkpoint = quorate(&checkpoint, "", WAIT_LIMIT).expect_success();
     let decoder = ["--cluster-metadata-decoder", "--files", checkpoint.trim()];
     let decoded = kafka.tool("org.apache.kafka.tools.DumpLogSegments", &decoder);
     let decoded = decoded.expect_success();
@@ -177,15 +165,15 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
     nodes.stop(OBSERVER)?;
     let dir = nodes.log_dir(OBSERVER);
     let dump = ["log", "dump", "--cluster-metadata", &dir.to_string_lossy()];
-    let dumped = quorate(&dump, "", s(30)).expect_success();
+    let dumped = quorate(&dump, "", WAIT_LIMIT).expect_success();
     assert!(shows_all(&dumped), "{dumped}");
     Ok(())
 }
 
-/// Kafka looks once a minute whether it can remove old metadata.
+/// Takes over a minute, because Kafka checks for removable metadata only once a minute.
 #[test]
 fn an_observer_catches_up_from_the_snapshot_of_a_cluster_with_a_shorter_log() -> TestResult {
-    let mut nodes = voters(1).observers(1).cluster_id(CLUSTER_ID).format()?;
+    let mut nodes = kafka_with_observer()?;
     let settings = "metadata.log.max.record.bytes.between.snapshots=200\n\
                     metadata.max.retention.ms=1000\n";
     let kafka = Kafka::start_with(nodes.port(1), nodes.port(1) + 100, settings);
@@ -203,7 +191,7 @@ fn an_observer_catches_up_from_the_snapshot_of_a_cluster_with_a_shorter_log() ->
     for number in 0..3 {
         create(&format!("early-{number}"));
     }
-    let data = kafka.dir.path().join("data/__cluster_metadata-0");
+    let data = kafka.cluster.directory().join("data/__cluster_metadata-0");
     let is_shortened = || {
         let names = fs::read_dir(&data).ok()?.flatten();
         let names = names.map(|file| file.file_name().to_string_lossy().into_owned());
@@ -211,7 +199,7 @@ fn an_observer_catches_up_from_the_snapshot_of_a_cluster_with_a_shorter_log() ->
         let is_first = |name: &String| name.starts_with("00000000000000000000-");
         (!snapshots.is_empty() && !snapshots.iter().any(is_first)).then_some(())
     };
-    wait_for("Kafka to remove old metadata", s(150), is_shortened);
+    wait_within("Kafka to remove old metadata", s(150), is_shortened);
 
     nodes.start(OBSERVER)?;
     let dir = nodes.log_dir(OBSERVER);
@@ -231,9 +219,9 @@ fn an_observer_catches_up_from_the_snapshot_of_a_cluster_with_a_shorter_log() ->
             "--cluster-metadata",
             &*path.to_string_lossy(),
         ];
-        quorate(&arguments, "", s(30)).stdout
+        quorate(&arguments, "", WAIT_LIMIT).stdout
     };
-    let loaded = wait_for("the observer to load a snapshot", s(60), || {
+    let loaded = wait_for("the observer to load a snapshot", || {
         snapshots().last().cloned()
     });
     let text = dump(&loaded);
@@ -242,22 +230,22 @@ fn an_observer_catches_up_from_the_snapshot_of_a_cluster_with_a_shorter_log() ->
         assert!(text.contains(&topic), "{text}");
     }
     let inspect = ["snapshot", "inspect", &*loaded.to_string_lossy()];
-    quorate(&inspect, "", s(30)).expect_success();
+    quorate(&inspect, "", WAIT_LIMIT).expect_success();
 
-    // It goes on, from the log and from newer snapshots.
+    // The observer must keep replicating, from the log or from newer snapshots.
     create("late");
     let client = nodes.address(OBSERVER);
     let tail = ["tail", "--cluster-metadata", "--bootstrap-server", &*client];
-    wait_for("the new topic", s(90), || {
-        let shown = quorate(&tail, "", s(30)).stdout;
+    wait_for("the new topic", || {
+        let shown = quorate(&tail, "", WAIT_LIMIT).stdout;
         let in_snapshot = snapshots()
             .last()
             .is_some_and(|path| dump(path).contains("\"late\""));
         (shown.contains("\"late\"") || in_snapshot).then_some(())
     });
     nodes.restart(OBSERVER)?;
-    wait_for("the observer to follow again", s(60), || {
-        let shown = quorate(&["tail", "--bootstrap-server", &client], "", s(30));
+    wait_for("the observer to follow again", || {
+        let shown = quorate(&["tail", "--bootstrap-server", &client], "", WAIT_LIMIT);
         shown.status.success().then_some(())
     });
     Ok(())

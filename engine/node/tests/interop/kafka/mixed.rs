@@ -1,18 +1,20 @@
-//! Quorums of Kafka's raft servers and ours: leadership goes back and forth between them while
-//! records are appended, and at the end all logs are the same.
+//! Tests quorums that mix Kafka's raft servers with Quorate nodes. Leadership alternates between
+//! the implementations under load, and all logs must be identical at the end.
 
-use crate::common::{Load, LoadReport, QUORATE, TestResult, read_topic, run, s, scratch_dir};
-use crate::quorum::{End, Kind, Quorum, RAFT_TOPIC};
-use crate::versions::hex;
-use crate::wiretap::Heard;
+use crate::common::{
+    Load, LoadReport, QUORATE, TestResult, WAIT_LIMIT, read_topic, run, scratch_dir,
+};
+use crate::interop::kafka::quorum::{End, Kind, Quorum, RAFT_TOPIC};
+use crate::interop::kafka::versions::hex;
+use crate::interop::kafka::wiretap::FrameSummary;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-/// Changes of the leader in one test, half of them by SIGKILL, half of them to one of Kafka's.
-/// `QUORATE_KAFKA_MOVES` says another number.
+/// The default number of leader changes per test, which `QUORATE_KAFKA_MOVES` overrides. Half of
+/// them use SIGKILL, and half of them elect a Kafka voter.
 const MOVES: usize = 4;
 
 fn moves() -> usize {
@@ -20,7 +22,7 @@ fn moves() -> usize {
     given.map_or(MOVES, |given| given.parse().expect("a number of moves"))
 }
 
-/// Moves the leadership between Kafka's voters and ours, and compares what came of it.
+/// Moves leadership between the Kafka and Quorate voters, and then compares their logs.
 fn move_leadership(kinds: &[Kind]) -> TestResult {
     move_leadership_of(Quorum::start(kinds)?)
 }
@@ -43,7 +45,7 @@ fn move_leadership_of(mut quorum: Quorum) -> TestResult {
     quorum.stop_and_compare(&committed)
 }
 
-/// Lets clients come to an end, which they do under one of ours.
+/// Finishes the load, after electing a Quorate leader because Kafka's server serves no clients.
 fn finish(quorum: &mut Quorum, load: Load) -> TestResult<LoadReport> {
     if quorum.kind(quorum.leader_after(0).leader) == Kind::Kafka {
         hand_over(quorum, moves())?;
@@ -51,10 +53,10 @@ fn finish(quorum: &mut Quorum, load: Load) -> TestResult<LoadReport> {
     Ok(load.finish())
 }
 
-/// Elections that may go to the wrong kind of voter before the right one wins.
+/// The maximum number of elections until a voter of the other implementation wins.
 const ATTEMPTS: usize = 5;
 
-/// Makes a voter of the other kind lead, by a SIGKILL and a SIGTERM in turn.
+/// Moves leadership to the other implementation. `number` selects SIGKILL or SIGTERM.
 fn hand_over(quorum: &mut Quorum, number: usize) -> TestResult {
     let how = [End::Kill, End::Kill, End::Stop, End::Stop][number % 4];
     let old = quorum.kind(quorum.leader_after(0).leader);
@@ -93,7 +95,7 @@ fn two_of_kafka_and_one_of_ours_over_tls() -> TestResult {
     certs
         .args(["certs", "--node", "node,127.0.0.1", "--dir"])
         .arg(dir.path());
-    run(certs, "", s(20)).expect_success();
+    run(certs, "", WAIT_LIMIT).expect_success();
     let kinds = [Kind::Kafka, Kind::Kafka, Kind::Quorate];
     move_leadership_of(Quorum::start_encrypted(&kinds, dir.path())?)
 }
@@ -106,7 +108,7 @@ fn our_codecs_read_and_write_all_that_kafkas_nodes_say() -> TestResult {
         hand_over(&mut quorum, number)?;
     }
     finish(&mut quorum, load)?;
-    let Heard { counts, examples } = quorum.check_heard();
+    let FrameSummary { counts, examples } = quorum.check_traffic();
     println!("{counts:?}");
     for request in [
         "Fetch v18",
@@ -121,16 +123,16 @@ fn our_codecs_read_and_write_all_that_kafkas_nodes_say() -> TestResult {
         }
     }
     if env::var_os("REWRITE").is_some() {
-        keep(&examples);
+        save_examples(&examples);
     }
     Ok(())
 }
 
-/// Keeps them where the tests of the codecs find them.
-fn keep(examples: &BTreeMap<String, Vec<u8>>) {
+/// Saves the example frames as test data for the codecs.
+fn save_examples(examples: &BTreeMap<String, Vec<u8>>) {
     let mut frames = String::from(
         "# What nodes of Kafka 4.4.0 say to each other in one quorum with a node of Quorate. \
-         `REWRITE=1 cargo\n# test -p quorate --test kafka codecs` listens \
+         `REWRITE=1 cargo\n# test -p quorate --test long codecs` listens \
          again.\n",
     );
     for (kind, bytes) in examples {

@@ -1,6 +1,6 @@
-//! The requests of `versions.rs` for the members of groups and the administration of topics.
+//! The sample requests that `versions.rs` sends for group membership and topic administration.
 
-use crate::versions::{GROUP, TOPIC};
+use crate::interop::kafka::versions::{GROUP, TOPIC};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use quorate_wire::alter_configs::{AlterConfigsRequest, ReplacedConfig, ReplacedResource};
@@ -27,7 +27,7 @@ use quorate_wire::{ApiKey, ApiRequest};
 const MEMBER: &str = "member-1";
 const TIMEOUT_MS: i32 = 10_000;
 
-/// A request that has content in each list of its version.
+/// Builds a sample request in which no list of this API version is empty.
 pub fn about_groups_and_topics(api: ApiKey, version: i16) -> ApiRequest {
     let since = |first, text: &str| (version >= first).then(|| text.to_owned());
     let (group_id, member_id) = (GROUP.to_owned(), MEMBER.to_owned());
@@ -69,7 +69,7 @@ pub fn about_groups_and_topics(api: ApiKey, version: i16) -> ApiRequest {
             }],
         }
         .into(),
-        // JoinGroup v3 has left a member in the first group.
+        // The earlier JoinGroup v3 request has left a member in the first group.
         ApiKey::DescribeGroups => DescribeGroupsRequest {
             groups: vec![format!("{GROUP}-3"), group_id, "unknown".to_owned()],
             include_authorized_operations: version >= 3,

@@ -1,76 +1,75 @@
-//! A quorum whose voters are Kafka's raft servers (`kafka.tools.TestRaftServer`) and ours.
+//! A quorum that mixes Kafka's raft servers (`kafka.tools.TestRaftServer`) with Quorate nodes.
 //!
-//! Kafka's server keeps a topic, a topic id and a cluster id of its own, which ours are given. When
-//! it leads, it appends records itself; when one of ours does, clients do.
+//! Kafka's server has a hard-coded topic, topic id and cluster id, so the Quorate nodes are
+//! configured to match. A Kafka leader generates its own records, whereas a Quorate leader receives
+//! them from clients.
 
 use crate::common::{
-    PROBE_VALUE, RawClient, TestResult, batch, committed_bytes, get, pause, s, scrape, voters,
-    wait_for,
+    FailureDetection, PROBE_VALUE, RawClient, TestResult, batch, committed_bytes, fixed_voters,
+    get, scrape, wait_for,
 };
-use crate::toolchain::{Toolchain, with};
-use crate::wiretap::{Heard, Wiretap};
+use crate::interop::kafka::wiretap::{FrameSummary, Wiretap};
+use crate::interop::toolchain::{Toolchain, with};
 use quorate_testbed::Voters;
 use rustix::process::Signal;
 use serde_json::Value;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::thread;
-use std::time::Duration;
 
-/// The log of Kafka's raft server.
+/// The topic name that Kafka's raft server uses for its log.
 pub const RAFT_TOPIC: &str = "__raft_performance_test";
 pub const RAFT_TOPIC_ID: &str = "AAAAAAAAAAAAAAAAAAAAAg";
 pub const RAFT_CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAA";
-/// Listeners without encryption.
+/// The setting for unencrypted listeners.
 const PLAIN: &str = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT";
-/// What Kafka's server appends when it leads.
+/// The rate at which a Kafka leader generates records.
 const KAFKA_RECORDS_PER_SECOND: &str = "200";
 const KAFKA_RECORD_BYTES: &str = "100";
-/// From a start, or the end of a leader, to a leader that commits. JVMs share two cores with all.
-const ELECTION_LIMIT: Duration = s(60);
 
-/// How long a leader of Kafka's appends what nobody else gets.
-const ALONE: Duration = Duration::from_millis(200);
+/// The number of appends after which a Kafka leader has answered all pipelined Fetch requests of
+/// its suspended followers, and has also written records that they cannot receive.
+const UNREPLICATED_APPENDS: usize = 12;
 
-/// Whose program a voter runs.
+/// The implementation that a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Kafka's.
+    /// Kafka's `TestRaftServer`.
     Kafka,
-    /// Ours.
+    /// The `quorate` binary under test.
     Quorate,
 }
 
-/// How a voter ends.
+/// The way in which a voter is terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// SIGKILL.
     Kill,
-    /// SIGTERM: a leader hands over.
+    /// SIGTERM, which lets a leader transfer its leadership first.
     Stop,
 }
 
-/// What one of our voters knows of the quorum.
+/// The state of the quorum as one Quorate node reports it.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// -1 for none.
+    /// The leader's id, or -1 if no leader is known.
     pub leader: i32,
     pub epoch: i64,
-    /// First offset not yet committed, -1 if it is not known.
+    /// The first uncommitted offset, or -1 if it is unknown.
     pub high_watermark: i64,
-    /// First offset it has not appended.
+    /// The reporting node's log end offset.
     end: i64,
-    /// First offset that is not on its own disk.
+    /// The first offset that the reporting node has not flushed.
     flushed: i64,
-    /// Log ends of all voters, as far as a leader knows them.
+    /// The log end offset of each replica as known to the leader, or -1 if it is unknown.
     ends: Vec<i64>,
 }
 
-/// The quorum.
+/// A running quorum of Kafka and Quorate nodes.
 pub struct Quorum {
     voters: Voters,
-    /// By id, from 1.
+    /// The implementation of each node, ordered by node id.
     kinds: Vec<Kind>,
     taps: Vec<Wiretap>,
 }
@@ -81,7 +80,8 @@ impl Quorum {
         Self::start_with(kinds, &[], false, PLAIN)
     }
 
-    /// The same with encrypted controller listeners. All nodes have the certificate in `dir`.
+    /// Starts a quorum with TLS on the controller listeners. All nodes use the certificate in
+    /// `dir`.
     pub fn start_encrypted(kinds: &[Kind], dir: &Path) -> TestResult<Self> {
         let stores = format!(
             "listener.security.protocol.map=CONTROLLER:SSL,CLIENT:PLAINTEXT\n\
@@ -92,12 +92,12 @@ impl Quorum {
         Self::start_with(kinds, &[], false, &stores)
     }
 
-    /// The same, and listens to all that they say to each other.
+    /// Starts a quorum and records all traffic between its nodes.
     pub fn start_tapped(kinds: &[Kind]) -> TestResult<Self> {
         Self::start_with(kinds, &[], true, PLAIN)
     }
 
-    /// The same with nodes that have no vote, and waits until they follow.
+    /// Starts a quorum with observers, and waits until they follow the leader.
     pub fn start_observed(kinds: &[Kind], observers: &[Kind]) -> TestResult<Self> {
         Self::start_with(kinds, observers, false, PLAIN)
     }
@@ -110,7 +110,8 @@ impl Quorum {
     ) -> TestResult<Self> {
         let kafka = Arc::new(Toolchain::Kafka.prepare());
         let all = [kinds, observers].concat();
-        let mut nodes = voters(kinds.len() as u16)
+        let mut nodes = fixed_voters(kinds.len() as u16)
+            .detection(FailureDetection::Fixed)
             .observers(observers.len() as u16)
             .cluster_id(RAFT_CLUSTER_ID)
             .setting(security)
@@ -140,7 +141,7 @@ impl Quorum {
             kinds: all,
             taps: Vec::new(),
         };
-        quorum.place(kinds.len() as i32, is_tapped)?;
+        quorum.configure_addresses(kinds.len() as i32, is_tapped)?;
         for id in 1..=kinds.len() as i32 {
             quorum.voters.start(id)?;
         }
@@ -151,9 +152,9 @@ impl Quorum {
         Ok(quorum)
     }
 
-    /// Gives each node its listeners and the addresses of `voters` voters, which are those of
-    /// wiretaps if there are any.
-    fn place(&mut self, voters: i32, is_tapped: bool) -> TestResult {
+    /// Configures each node's listeners and voter list. With `is_tapped`, the advertised addresses
+    /// point to wiretaps.
+    fn configure_addresses(&mut self, voters: i32, is_tapped: bool) -> TestResult {
         let nodes = &mut self.voters;
         let mut told = Vec::new();
         for id in nodes.ids() {
@@ -176,7 +177,7 @@ impl Quorum {
                 &format!("controller.quorum.voters={list}\nadvertised.listeners={advertised}"),
             )?;
             if *kind == Kind::Kafka {
-                // Its controllers have no other listeners.
+                // A Kafka controller can only have controller listeners.
                 let own = nodes.peer_address(id);
                 nodes.set(
                     id,
@@ -184,7 +185,7 @@ impl Quorum {
                 )?;
             }
             if *kind == Kind::Kafka && id > voters {
-                // It takes no controller that is not among the voters of its own file.
+                // Kafka rejects a controller that is missing from its own static voter list.
                 let first = format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", told[0]);
                 nodes.set(id, &format!("controller.quorum.voters=\n{first}"))?;
             }
@@ -192,68 +193,68 @@ impl Quorum {
         Ok(())
     }
 
-    /// All ids.
+    /// Returns the ids of all nodes.
     pub fn ids(&self) -> Vec<i32> {
         self.voters.ids().collect()
     }
 
-    /// Whose program voter `id` runs.
+    /// Returns the implementation that node `id` runs.
     pub fn kind(&self, id: i32) -> Kind {
         self.kinds[id as usize - 1]
     }
 
-    /// Where clients find our voters.
+    /// Returns the client addresses of the Quorate voters.
     pub fn bootstrap(&self) -> String {
         self.voters.bootstrap()
     }
 
-    /// Where the other nodes reach node `id`.
+    /// Returns the address of a node's controller listener.
     pub fn peer_address(&self, id: i32) -> String {
         self.voters.peer_address(id)
     }
 
-    /// One of our commands, which finds the quorum.
+    /// Builds a `quorate` client command for this quorum and its topic.
     pub fn client(&self, arguments: &[&str]) -> Command {
         let mut command = self.voters.client(arguments);
         command.args(["--topic", RAFT_TOPIC]);
         command
     }
 
-    /// Has a node stand still.
+    /// Suspends a node.
     pub fn pause(&self, id: i32) -> TestResult {
         Ok(self.voters.pause(id)?)
     }
 
-    /// Has it go on.
+    /// Resumes a suspended node.
     pub fn resume(&self, id: i32) -> TestResult {
         Ok(self.voters.resume(id)?)
     }
 
-    /// Kills nodes at one moment.
+    /// Kills several nodes at the same moment.
     pub fn kill(&mut self, ids: &[i32]) -> TestResult {
         Ok(self.voters.kill_all(ids)?)
     }
 
-    /// Reads all that the voters said to each other. See [`Wiretap::check`].
-    pub fn check_heard(&self) -> Heard {
-        let mut heard = Heard::default();
+    /// Decodes and re-encodes all recorded traffic. See [`Wiretap::check`].
+    pub fn check_traffic(&self) -> FrameSummary {
+        let mut recorded = FrameSummary::default();
         for (server, tap) in self.ids().into_iter().zip(&self.taps) {
             let is_kafkas = |client: Option<&str>| {
                 let id = client.and_then(|name| name.strip_prefix("raft-client-")?.parse().ok());
                 let ends = id.map(|client: i32| [client, server]);
                 ends.is_some_and(|ends| ends.iter().all(|id| self.kind(*id) == Kind::Kafka))
             };
-            tap.check(is_kafkas, &mut heard);
+            tap.check(is_kafkas, &mut recorded);
         }
-        heard
+        recorded
     }
 
-    /// Starts a voter again that has ended, and waits until it follows.
+    /// Starts a node that is down, and waits until it follows the leader.
     fn restart(&mut self, id: i32) -> TestResult {
         let logged = self.voters.log(id).len();
         self.voters.start(id)?;
         let what = format!("voter {id} follows");
-        wait_for(&what, ELECTION_LIMIT, || match self.kind(id) {
+        wait_for(&what, || match self.kind(id) {
             Kind::Quorate => self
                 .view(id)
                 .filter(|view| view.high_watermark > 0)
@@ -265,7 +266,7 @@ impl Quorum {
         Ok(())
     }
 
-    fn begin_end(&self, id: i32, how: End) -> TestResult {
+    fn terminate(&self, id: i32, how: End) -> TestResult {
         let signal = match how {
             End::Kill => Signal::KILL,
             End::Stop => Signal::TERM,
@@ -273,16 +274,16 @@ impl Quorum {
         Ok(self.voters.signal(id, signal)?)
     }
 
-    /// Waits until a voter is gone that was told to end.
-    fn wait_until_gone(&mut self, id: i32, how: End) -> TestResult {
+    /// Waits until a signalled voter has exited, and checks its exit status.
+    fn wait_for_exit(&mut self, id: i32, how: End) -> TestResult {
         let status = self.voters.wait_for_end(id)?;
-        // A JVM that was told to stop ends with 128 + 15.
+        // After SIGTERM, a JVM exits with 128 + 15.
         let is_fine = how == End::Kill || status.success() || status.code() == Some(143);
         assert!(is_fine, "voter {id}: {status}");
         Ok(())
     }
 
-    /// What our voter `id` knows, if it runs.
+    /// Returns a node's view of the quorum, or `None` if it runs Kafka or does not respond.
     pub fn view(&self, id: i32) -> Option<View> {
         if self.kind(id) == Kind::Kafka {
             return None;
@@ -304,24 +305,25 @@ impl Quorum {
         })
     }
 
-    /// The newest view of one of our voters that knows a leader and a high watermark.
+    /// Returns the most recent view among the Quorate nodes that know a leader and a high
+    /// watermark.
     pub fn newest_view(&self) -> Option<View> {
         let views = self.ids().into_iter().filter_map(|id| self.view(id));
         let led = views.filter(|view| view.leader > 0 && view.high_watermark > 0);
         led.max_by_key(|view| (view.epoch, view.high_watermark))
     }
 
-    /// A leader of an epoch above `epoch`, once one of ours knows it.
+    /// Waits until a Quorate node knows a leader in an epoch above `epoch`.
     pub fn leader_after(&self, epoch: i64) -> View {
         let what = format!("a leader after epoch {epoch}");
-        wait_for(&what, ELECTION_LIMIT, || {
+        wait_for(&what, || {
             self.newest_view().filter(|view| view.epoch > epoch)
         })
     }
 
-    /// All committed batches by now, as one of our voters has them on its disk.
+    /// Reads all batches that are committed so far from the disk of a Quorate voter.
     pub fn committed(&self) -> Vec<u8> {
-        let (id, end) = wait_for("committed records on a disk of ours", s(20), || {
+        let (id, end) = wait_for("committed records on a disk of ours", || {
             let ours = self.ids().into_iter();
             let views = ours.filter_map(|id| Some((id, self.view(id)?.high_watermark)));
             let (id, end) = views.max_by_key(|(_, end)| *end)?;
@@ -330,7 +332,7 @@ impl Quorum {
         self.committed_on(id, end)
     }
 
-    /// The batches below `end` on the disk of voter `id`.
+    /// Reads the batches below offset `end` from the disk of voter `id`.
     pub fn committed_on(&self, id: i32, end: i64) -> Vec<u8> {
         committed_bytes(
             &self.voters.data_dir(id).join(format!("{RAFT_TOPIC}-0")),
@@ -338,34 +340,35 @@ impl Quorum {
         )
     }
 
-    /// Ends the leader so that voter `to` is to be the next one: the third voter stands still
-    /// meanwhile and lacks what the two have committed. It may still win, if the old leader takes
-    /// long to end and feeds it. Then starts the old leader again. One that is killed has led alone
-    /// before, and must truncate.
+    /// Terminates and restarts the leader, so that voter `to` is likely to succeed it.
+    ///
+    /// The third voter is suspended first, so that its log falls behind. It can still win if the
+    /// old leader replicates to it during a slow shutdown. Before a kill, the leader appends
+    /// unreplicated records, which it must truncate after its restart.
     pub fn hand_over(&mut self, to: i32, how: End) -> TestResult<View> {
         let before = self.leader_after(0);
         let from = before.leader;
         assert_ne!(from, to);
         let third = self.ids().into_iter().find(|id| ![from, to].contains(id));
         let third = third.expect("three voters");
-        // What comes behind this is not on the third.
+        // The third voter misses all records from here on.
         self.voters.pause(third)?;
         self.commit_without(third, from);
         let logged = [to, third].map(|id| (id, self.voters.log(id).len()));
         if how == End::Kill {
-            // What it appends now is its own alone.
+            // From here on, the leader's appends are not replicated.
             self.voters.pause(to)?;
             self.append_alone(from);
         }
-        self.begin_end(from, how)?;
+        self.terminate(from, how)?;
         self.voters.resume(to)?;
         self.voters.resume(third)?;
-        self.wait_until_gone(from, how)?;
+        self.wait_for_exit(from, how)?;
         let what = format!("voter {to} or {third} leads after epoch {}", before.epoch);
-        wait_for(&what, ELECTION_LIMIT, || {
+        wait_for(&what, || {
             let leads = |&(id, logged): &(i32, usize)| match self.kind(id) {
                 Kind::Quorate => self.view(id).is_some_and(|view| view.leader == id),
-                // There may be none of ours left to ask.
+                // Read Kafka's log, because no Quorate node may be running.
                 Kind::Kafka => {
                     self.voters.log(id)[logged..].contains("Completed transition to Leader")
                 }
@@ -380,10 +383,10 @@ impl Quorum {
         Ok(self.leader_after(before.epoch))
     }
 
-    /// Stops all once they have caught up, and compares their logs up to the high watermark: they
-    /// must be the same, and begin with each of `earlier`.
+    /// Stops all nodes once they have caught up. Asserts that their logs are identical up to the
+    /// high watermark, and that each entry of `earlier` is a prefix of them.
     pub fn stop_and_compare(mut self, earlier: &[Vec<u8>]) -> TestResult {
-        let last = wait_for("all voters have everything", ELECTION_LIMIT, || {
+        let last = wait_for("all voters have everything", || {
             let view = self.newest_view()?;
             let is_behind = |end: &i64| *end < view.high_watermark;
             let all = view.ends.len() == self.kinds.len() && !view.ends.iter().any(is_behind);
@@ -392,8 +395,8 @@ impl Quorum {
         let mut order = self.ids();
         order.sort_by_key(|id| *id == last.leader);
         for id in order {
-            self.begin_end(id, End::Stop)?;
-            self.wait_until_gone(id, End::Stop)?;
+            self.terminate(id, End::Stop)?;
+            self.wait_for_exit(id, End::Stop)?;
         }
         let logs = self.ids().into_iter();
         let logs: Vec<_> = logs
@@ -406,7 +409,8 @@ impl Quorum {
         for id in self.ids() {
             let log = self.voters.log(id);
             let mut errors = log.lines().filter(|line| line.contains(" ERROR "));
-            // Our nodes ask for these. Kafka's raft server offers them and does not serve them.
+            // Quorate sends these requests, which Kafka's raft server advertises but does not
+            // implement.
             let unserved = ["apiKey=DESCRIBE_QUORUM", "apiKey=UPDATE_RAFT_VOTER"];
             let error = errors.find(|line| !unserved.iter().any(|api| line.contains(api)));
             assert_eq!(error, None, "voter {id}, {:?}", self.kind(id));
@@ -414,40 +418,54 @@ impl Quorum {
         Ok(())
     }
 
-    /// Waits until a voter has cut off what nobody else has. `logged`: its log before its start.
+    /// Waits until a restarted voter has truncated its unreplicated records. `logged` is the length
+    /// of its log output before the restart.
     fn wait_until_truncated(&self, id: i32, logged: usize) {
         let truncations = "quorate_log_truncations_total";
-        wait_for(
-            &format!("voter {id} truncates its log"),
-            ELECTION_LIMIT,
-            || {
-                let is_done = match self.kind(id) {
-                    Kind::Quorate => scrape(&self.voters.admin_address(id))[truncations] > 0.0,
-                    Kind::Kafka => self.voters.log(id)[logged..].contains("Truncated to offset"),
-                };
-                is_done.then_some(())
-            },
-        );
+        wait_for(&format!("voter {id} truncates its log"), || {
+            let is_done = match self.kind(id) {
+                Kind::Quorate => scrape(&self.voters.admin_address(id))[truncations] > 0.0,
+                Kind::Kafka => self.voters.log(id)[logged..].contains("Truncated to offset"),
+            };
+            is_done.then_some(())
+        });
     }
 
-    /// Has a leader append, and flush, what no other voter gets, while all others stand still.
+    /// Makes the leader write unreplicated records. The other voters must already be suspended.
     fn append_alone(&self, leader: i32) {
         if self.kind(leader) == Kind::Kafka {
-            // It appends by itself.
-            thread::sleep(ALONE);
+            self.wait_for_kafka_appends(leader);
             return;
         }
         let address = self.voters.address(leader);
         let mut client = RawClient::connect_for(RAFT_TOPIC, &address).expect("a connection");
         let view = || self.view(leader).expect("it runs");
-        // The first may still answer a Fetch that came before, and wait in the other's socket.
+        // The first batch may still reach a follower's socket in response to a pending Fetch.
         for _ in 0..2 {
             let end = view().end;
             client
                 .send_produce(&batch(PROBE_VALUE))
                 .expect("a request sent");
-            wait_for("a leader flushes what it appends alone", s(20), || {
+            wait_for("a leader flushes what it appends alone", || {
                 (view().flushed > end).then_some(())
+            });
+        }
+    }
+
+    /// Waits until a Kafka leader has appended records of its own workload, or has resigned.
+    fn wait_for_kafka_appends(&self, leader: i32) {
+        let log_dir = self.voters.data_dir(leader).join(format!("{RAFT_TOPIC}-0"));
+        let segment = log_dir.join("00000000000000000000.log");
+        let size = || fs::metadata(&segment).expect("Kafka's segment").len();
+        let has_resigned = || {
+            let log = self.voters.log(leader);
+            let last = log.rsplit_once("Completed transition to ");
+            last.is_some_and(|(_, state)| !state.starts_with("Leader"))
+        };
+        for _ in 0..UNREPLICATED_APPENDS {
+            let before = size();
+            wait_for("Kafka's leader appends or resigns", || {
+                (size() > before || has_resigned()).then_some(())
             });
         }
     }
@@ -461,14 +479,13 @@ impl Quorum {
                 .max()
         };
         let start = mark().expect("one of ours runs");
-        // Enough for clients to have got going again.
+        // Wait for enough records to show that the load has resumed.
         let more = match self.kind(leader) {
             Kind::Kafka => 20,
             Kind::Quorate => 1_000,
         };
-        wait_for("commits of two voters", ELECTION_LIMIT, || {
+        wait_for("commits of two voters", || {
             (mark()? > start + more).then_some(())
         });
-        pause(Duration::from_millis(20));
     }
 }

@@ -1,20 +1,20 @@
-//! Directories that change hands: Kafka's raft log opens ours, and ours opens Kafka's.
+//! Checks that Kafka's raft log and Quorate can open each other's log directories.
 
 use crate::common::{
-    RawClient, TestResult, batch, committed_bytes, copy_files, is_cut, numbered_batch, quorate,
-    read_all, run, s, voters, wait_for,
+    RawClient, TestResult, WAIT_LIMIT, batch, committed_bytes, copy_files, fixed_voter, is_cut,
+    numbered_batch, quorate, read_all, run, wait_for,
 };
-use crate::toolchain::{Ready, Toolchain};
+use crate::interop::toolchain::{Ready, Toolchain};
 use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The smallest that a node takes: they are full after a few batches.
+/// The smallest segment size that a node accepts, so that a few batches fill a segment.
 const SEGMENT_BYTES: usize = 65_536;
-/// Kills until one comes between the new segment's name and the old one's end.
+/// The maximum number of kills until one interrupts a segment roll.
 const KILLS_MAX: usize = 200;
 
-/// What Kafka says of a log that it has opened.
+/// The offset range and the last epoch that Kafka reports for a log.
 #[derive(Debug, PartialEq, Eq)]
 struct Extent {
     start: i64,
@@ -22,18 +22,19 @@ struct Extent {
     epoch: i32,
 }
 
-/// Kafka's raft log on a directory.
+/// A log directory that is accessed through Kafka's raft log implementation.
 struct KafkaLog<'a> {
     kafka: &'a Ready,
     dir: PathBuf,
 }
 
 impl KafkaLog<'_> {
-    /// The log as it is then, and whether Kafka had warnings.
+    /// Runs `RaftLog.java`. Returns the resulting extent of the log, and whether Kafka logged a
+    /// warning.
     fn run(&self, mode: &str, more: &[&str]) -> (Extent, bool) {
         let mut command = self.kafka.command("RaftLog.java");
         command.arg(mode).arg(&self.dir).args(more);
-        let finished = run(command, "", s(60));
+        let finished = run(command, "", WAIT_LIMIT);
         let has_warned = finished.stderr.contains(" WARN ");
         let stdout = finished.expect_success();
         let numbers: Vec<i64> = stdout
@@ -48,7 +49,7 @@ impl KafkaLog<'_> {
         (extent, has_warned)
     }
 
-    /// Opens the log, which must be whole, and reads all of it.
+    /// Reads the whole log with Kafka, and asserts that Kafka logs no warning.
     fn read(&self) -> (Extent, Vec<u8>) {
         let copy = self.dir.join("../read-by-kafka");
         let (extent, has_warned) = self.run("read", &[&copy.to_string_lossy()]);
@@ -57,16 +58,16 @@ impl KafkaLog<'_> {
     }
 }
 
-/// A quorum of one with small segments.
+/// Formats a single voter with small segments.
 fn small_voter() -> TestResult<Voters> {
     let segments = format!("internal.metadata.log.segment.bytes={SEGMENT_BYTES}");
-    Ok(voters(1).setting(segments).format()?)
+    Ok(fixed_voter().setting(segments).format()?)
 }
 
-/// Appends a batch, as soon as the leader takes any. The end of the log behind it.
+/// Appends a batch of one record as soon as the node leads, and returns the next offset.
 fn produce(client: &mut RawClient, batch: &[u8]) -> i64 {
     const NOT_LEADER_OR_FOLLOWER: i16 = 6;
-    wait_for("the leader takes a batch", s(10), || {
+    wait_for("the leader takes a batch", || {
         let produced = client.produce(batch).expect("an answer");
         let error = Some(produced.error).filter(|error| *error != NOT_LEADER_OR_FOLLOWER)?;
         assert_eq!(error, 0);
@@ -74,8 +75,8 @@ fn produce(client: &mut RawClient, batch: &[u8]) -> i64 {
     })
 }
 
-/// Appends `count` batches of many sizes, every other one of an idempotent producer. The end of the
-/// log as their acknowledgements tell it.
+/// Appends `count` batches of varying size, half of them from an idempotent producer. Returns the
+/// offset after the last acknowledged record.
 fn append(client: &mut RawClient, count: usize) -> i64 {
     let producer = client.init_producer_id(None).expect("an answer");
     let mut end = 0;
@@ -115,7 +116,7 @@ fn a_log_goes_back_and_forth_between_quorate_and_kafka() -> TestResult {
     assert_eq!(extent, expected);
     assert!(read == ours, "Kafka read other batches");
 
-    // It leads two epochs itself, and we go on after it.
+    // Kafka writes two epochs, and then Quorate continues the log.
     let (written, _) = log.run("write", &["2", "100"]);
     assert_eq!(written.epoch, 5);
     let theirs = committed_bytes(&log.dir, written.end);
@@ -132,7 +133,8 @@ fn a_log_goes_back_and_forth_between_quorate_and_kafka() -> TestResult {
     Ok(())
 }
 
-/// Whether the last segment but one is not cut, and the last one begins before `end`.
+/// Returns whether the second-to-last segment still has its zero padding, although the last segment
+/// begins before offset `end`.
 fn died_in_a_roll(dir: &Path, end: i64) -> bool {
     let entries = fs::read_dir(dir).expect("a log");
     let names = entries.map(|entry| entry.expect("an entry").file_name());
@@ -146,8 +148,8 @@ fn died_in_a_roll(dir: &Path, end: i64) -> bool {
     base < end && !is_cut(&dir.join(full))
 }
 
-/// Kills a voter that appends, again and again, until it dies with acknowledged records in a new
-/// segment and before the cut of the full one. The end of the log as the acknowledgements have it.
+/// Kills a voter repeatedly, until it dies with acknowledged records in a new segment and before it
+/// has trimmed the full one. Returns the offset after the last acknowledged record.
 fn kill_in_a_roll(voter: &mut Voters) -> TestResult<i64> {
     let value = vec![b'x'; SEGMENT_BYTES / 3];
     for kill in 1..=KILLS_MAX {
@@ -178,7 +180,7 @@ fn kafka_opens_a_log_whose_node_was_killed_in_a_roll() -> TestResult {
     copy_files(&voter.log_dir(1), &crashed.dir);
     let acknowledged = committed_bytes(&crashed.dir, end);
 
-    // After a start and a clean stop of ours there is nothing to warn of.
+    // After Quorate has recovered the log and stopped cleanly, Kafka must not warn.
     voter.start_all()?;
     voter.stop(1)?;
     let log = KafkaLog {
@@ -189,7 +191,7 @@ fn kafka_opens_a_log_whose_node_was_killed_in_a_roll() -> TestResult {
     assert!(extent.end >= end, "{extent:?}, acknowledged up to {end}");
     assert!(read.starts_with(&acknowledged));
 
-    // Without that, Kafka cuts the zeros off each segment that has no index yet.
+    // Without that recovery, Kafka trims the zero padding of each segment that has no index yet.
     let (extent, has_warned) = crashed.run("read", &["/dev/null"]);
     assert!(
         has_warned && extent.end >= end,
@@ -197,6 +199,6 @@ fn kafka_opens_a_log_whose_node_was_killed_in_a_roll() -> TestResult {
     );
     assert!(committed_bytes(&crashed.dir, end) == acknowledged);
     let dir = crashed.dir.to_string_lossy().into_owned();
-    quorate(&["log", "verify", &dir], "", s(20)).expect_success();
+    quorate(&["log", "verify", &dir], "", WAIT_LIMIT).expect_success();
     Ok(())
 }

@@ -1,23 +1,23 @@
-//! Kafka's command-line tools on our nodes and their files.
+//! Runs Kafka's command-line tools against Quorate's nodes and files.
 
 use crate::common::{
-    Finished, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, Way, assert_refused,
-    commit_offset, run, s, stop_and_compare, voters,
+    Finished, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, WAIT_LIMIT, Way, assert_refused,
+    commit_offset, fixed_voter, run, stop_and_compare, voter, voters,
 };
-use crate::toolchain::{Ready, Toolchain, with};
+use crate::interop::toolchain::{Ready, Toolchain, with};
 use std::fs;
 use std::process::Command;
 
 fn run_tool(kafka: &Ready, class: &str, arguments: &[&str]) -> Finished {
     let command = kafka.command(&format!("org.apache.kafka.tools.{class}"));
-    run(with(command, arguments), "", s(60))
+    run(with(command, arguments), "", WAIT_LIMIT)
 }
 
 fn tool(kafka: &Ready, class: &str, arguments: &[&str]) -> String {
     run_tool(kafka, class, arguments).expect_success()
 }
 
-/// The value behind `name:` in a description.
+/// Returns the value that follows `name:` in a tool's output.
 fn value_of<'a>(description: &'a str, name: &str) -> &'a str {
     let mut lines = description.lines();
     let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -31,14 +31,17 @@ fn kafkas_tools_describe_the_quorum_and_read_its_log() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let mut voters = voters(3).start()?;
     let lines: String = (0..50).map(|number| format!("line {number}\n")).collect();
-    // The tools must read on after the control record of a commit.
+    // The tools must continue reading after the control record of an offset commit.
     voters.append("first\n")?;
     let leader = voters.port(voters.leader()?.leader_id);
     assert!(commit_offset(leader, "readers", 1).is_none());
     voters.append(&lines)?;
+    for id in voters.ids() {
+        voters.wait_until_caught_up(id)?;
+    }
     let described = voters.leader()?;
 
-    // One that does not lead, and has to ask.
+    // Use a follower, which has to query the leader.
     let id = 1 + described.leader_id % 3;
     let (client, controller) = (voters.address(id), voters.peer_address(id));
     for (flag, address) in [
@@ -77,8 +80,8 @@ fn kafkas_tools_describe_the_quorum_and_read_its_log() -> TestResult {
     let features = tool(&kafka, "FeatureCommand", &describe);
     assert!(features.contains("kraft.version"), "{features}");
 
-    // A live segment has zeros behind its last batch, and the tool fails there; a closed one has
-    // not.
+    // The tool fails at the zero padding after the last batch of an active segment. A closed
+    // segment has no padding.
     let segment = voters.log_dir(id).join("00000000000000000000.log");
     let dump = ["--print-data-log", "--files", &segment.to_string_lossy()];
     let live = run_tool(&kafka, "DumpLogSegments", &dump).stdout;
@@ -118,7 +121,7 @@ fn kafkas_tools_log_in_and_show_the_access_rules() -> TestResult {
     let rule = "principal=User:alice, host=*, operation=ALL, permissionType=ALLOW";
     assert!(listed.contains(rule), "{listed}");
 
-    // The harness may do everything.
+    // On the harness's plaintext listener, the client is a super user.
     let server = secured.voters.address(1);
     let add = [
         "--add",
@@ -139,8 +142,8 @@ fn kafkas_tools_log_in_and_show_the_access_rules() -> TestResult {
 #[test]
 fn a_directory_that_kafkas_storage_tool_formatted_starts_under_us() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
-    let mut voter = voters(1).configure()?;
-    // Kafka's controllers have no listeners for clients.
+    let mut voter = fixed_voter().configure()?;
+    // Kafka's controllers have no client listeners.
     let text = fs::read_to_string(voter.config(1))?;
     let clients = format!("CLIENT://{},", voter.address(1));
     let text = text.replace(&clients, "") + "listener.security.protocol.map=CONTROLLER:PLAINTEXT\n";
@@ -148,7 +151,7 @@ fn a_directory_that_kafkas_storage_tool_formatted_starts_under_us() -> TestResul
     fs::write(&kafkas, text)?;
     let format = kafka.command("kafka.tools.StorageTool");
     let format = with(format, &["format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c"]);
-    run(with(format, &[&kafkas]), "", s(60)).expect_success();
+    run(with(format, &[&kafkas]), "", WAIT_LIMIT).expect_success();
     voter.start_all()?;
     Ok(voter.stop(1)?)
 }
@@ -156,8 +159,7 @@ fn a_directory_that_kafkas_storage_tool_formatted_starts_under_us() -> TestResul
 #[test]
 fn kafkas_tool_shows_and_changes_how_much_of_the_log_is_kept() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
-    let voter = voters(1).start()?;
-    run(voter.client(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    let voter = voter().start()?;
     let server = voter.address(1);
     let log = [
         "--bootstrap-server",
@@ -169,7 +171,7 @@ fn kafkas_tool_shows_and_changes_how_much_of_the_log_is_kept() -> TestResult {
     ];
     let configs = |more: &[&str]| {
         let command = kafka.command("org.apache.kafka.tools.ConfigCommand");
-        run(with(command, &[&log, more].concat()), "", s(60)).expect_success()
+        run(with(command, &[&log, more].concat()), "", WAIT_LIMIT).expect_success()
     };
     let before = configs(&["--describe", "--all"]);
     assert!(before.contains("cleanup.policy=keep"), "{before}");
@@ -182,12 +184,11 @@ fn kafkas_tool_shows_and_changes_how_much_of_the_log_is_kept() -> TestResult {
     Ok(())
 }
 
-/// Segments that were filled and sealed, with the indexes that belong to them, and a checkpoint.
 #[test]
 fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let small = "internal.metadata.log.segment.bytes=65536";
-    let mut voter = voters(1).setting(small).start()?;
+    let mut voter = voter().setting(small).start()?;
     let lines: String = (0..3_000)
         .map(|number| format!("line {number:060}\n"))
         .collect();
@@ -195,7 +196,7 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
     let to = voter.data_dir(1).with_extension("checkpoint");
     fs::create_dir(&to)?;
     let checkpoint = voter.client(&["checkpoint", "--to", &to.to_string_lossy()]);
-    let checkpoint = run(checkpoint, "", s(60)).expect_success();
+    let checkpoint = run(checkpoint, "", WAIT_LIMIT).expect_success();
     voter.stop(1)?;
 
     let dir = voter.log_dir(1);
@@ -235,8 +236,7 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
 #[test]
 fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
-    let secured = Secured::start(3)?;
-    secured.switch();
+    let secured = Secured::switched(3)?;
     let follower = secured.voters.others(secured.voters.leader()?.leader_id)[0];
     let server = format!("--bootstrap-server {}", secured.voters.address(follower));
     let tool = |class: &str, words: &str| {
@@ -263,12 +263,12 @@ fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> Te
         let servers = secured.bootstrap(Way::Login("SCRAM-SHA-256"));
         command.args(["append", "--bootstrap-server", &servers, "--command-config"]);
         command.arg(secured.file("bob"));
-        run(command, "line\n", s(60))
+        run(command, "line\n", WAIT_LIMIT)
     };
     append().expect_success();
     tool("AclCommand", &format!("--remove --force {rights}"));
     assert!(!append().status.success());
-    let rules = run(secured.voters.client(&["acl", "list"]), "", s(60)).expect_success();
+    let rules = run(secured.voters.client(&["acl", "list"]), "", WAIT_LIMIT).expect_success();
     assert!(rules.contains("alice") && !rules.contains("bob"), "{rules}");
     tool(
         "ConfigCommand",

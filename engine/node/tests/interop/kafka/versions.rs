@@ -1,15 +1,15 @@
-//! Each version of each API that we advertise, asked of a Kafka node: it must read what our codecs
-//! write, and we what it responds.
+//! Sends Kafka a request in every API version that Quorate advertises. Kafka must decode each
+//! request, and Quorate's codecs must decode each response.
 //!
-//! `REWRITE=1` keeps the frames in `net/wire/testdata/versions.txt`, where the tests of the codecs
-//! find them without Kafka.
+//! `REWRITE=1` saves the frames in `net/wire/testdata/versions.txt`, so that the codec tests can
+//! use them without Kafka.
 
-use crate::common::{TestResult, batch, s, wait_for};
-use crate::metadata::Kafka;
-use crate::questions::about_groups_and_topics;
+use crate::common::{TestResult, WAIT_LIMIT, batch, wait_for};
+use crate::interop::kafka::metadata::Kafka;
+use crate::interop::kafka::questions::about_groups_and_topics;
 use bytes::Bytes;
 use quorate_raft::Epoch;
-use quorate_testbed::{MachineLock, PortBlock};
+use quorate_testbed::PortBlock;
 use quorate_wire::add_raft_voter::AddRaftVoterRequest;
 use quorate_wire::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use quorate_wire::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramDeletion};
@@ -79,10 +79,10 @@ struct Exchange {
     said: ApiResponse,
 }
 
-/// Asks the server at `address`, on a connection of its own.
+/// Sends a request to `address` on a new connection.
 ///
 /// # Panics
-/// If it does not respond, or in a way that our codecs do not write again as it was.
+/// Panics if there is no response, or if re-encoding the response changes its bytes.
 fn ask(address: &str, version: i16, request: &ApiRequest) -> Exchange {
     let api = request.api();
     let what = format!("{api} v{version}");
@@ -99,7 +99,9 @@ fn ask(address: &str, version: i16, request: &ApiRequest) -> Exchange {
     });
     written.unwrap_or_else(|error| panic!("{what}: {error}"));
     let mut stream = TcpStream::connect(address).expect("a connection");
-    stream.set_read_timeout(Some(s(30))).expect("a time limit");
+    stream
+        .set_read_timeout(Some(WAIT_LIMIT))
+        .expect("a time limit");
     stream.write_all(out.as_bytes()).expect("a connection");
     let mut frames = FrameReader::new(FRAME_BYTES_MAX);
     let frame = loop {
@@ -139,8 +141,8 @@ fn read_answer(api: ApiKey, version: i16, frame: &Bytes) -> (ApiResponse, Vec<u8
     (said, again.as_bytes().to_vec())
 }
 
-/// Something to ask by each API; `id` is that of [`TOPIC`].
-fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiRequest {
+/// Builds a sample request for an API version. `id` is the topic id of [`TOPIC`].
+fn sample_request(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiRequest {
     let is_client = kind == ListenerKind::Client;
     let (topic, topic_id) = match is_client {
         true => (TOPIC.to_owned(), id),
@@ -259,7 +261,7 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
         }
         .into(),
         ApiKey::InitProducerId => InitProducerIdRequest::default().into(),
-        // The listeners ask for no login, and there are no rights.
+        // Kafka runs without authentication and without an authorizer here.
         ApiKey::SaslHandshake => SaslHandshakeRequest {
             mechanism: "PLAIN".to_owned(),
         }
@@ -323,7 +325,7 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
             }],
         }
         .into(),
-        // The type of endpoint is a word of version 1.
+        // The caller sets the endpoint type, which exists only from version 1 on.
         ApiKey::DescribeCluster => DescribeClusterRequest::default().into(),
         ApiKey::Vote => VoteRequest {
             topics: vec![VoteTopic {
@@ -364,7 +366,7 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
             ..UpdateRaftVoterRequest::default()
         }
         .into(),
-        // They ask for nothing that this quorum could change.
+        // The following requests do not change the quorum.
         ApiKey::FetchSnapshot => FetchSnapshotRequest {
             topics: vec![FetchSnapshotTopic {
                 name: topic,
@@ -393,11 +395,11 @@ fn question(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiReque
     }
 }
 
-/// Has Kafka make [`TOPIC`], and waits until it has a leader.
+/// Makes Kafka auto-create [`TOPIC`], waits until it has a leader, and returns its topic id.
 fn make_topic(broker: &str) -> Uuid {
-    wait_for("a topic with a leader", s(90), || {
+    wait_for("a topic with a leader", || {
         TcpStream::connect(broker).ok()?;
-        let request = question(ListenerKind::Client, ApiKey::Metadata, 13, Uuid::default());
+        let request = sample_request(ListenerKind::Client, ApiKey::Metadata, 13, Uuid::default());
         let ApiResponse::Metadata(answer) = ask(broker, 13, &request).said else {
             unreachable!("decoded as Metadata");
         };
@@ -407,17 +409,17 @@ fn make_topic(broker: &str) -> Uuid {
     })
 }
 
-/// Kafka makes its topic for offsets at the first request, and refuses all groups until then.
+/// Waits until Kafka serves groups. The first request makes Kafka create its offsets topic.
 fn wait_for_coordinator(broker: &str) {
     let said = |api| {
         ask(
             broker,
             2,
-            &question(ListenerKind::Client, api, 2, Uuid::default()),
+            &sample_request(ListenerKind::Client, api, 2, Uuid::default()),
         )
         .said
     };
-    wait_for("a coordinator", s(90), || {
+    wait_for("a coordinator", || {
         said(ApiKey::FindCoordinator);
         let ApiResponse::OffsetFetch(answer) = said(ApiKey::OffsetFetch) else {
             unreachable!("decoded as OffsetFetch");
@@ -426,9 +428,9 @@ fn wait_for_coordinator(broker: &str) {
     });
 }
 
-/// Every API and version that the server at `address` takes.
+/// Returns every API key and version that the server at `address` advertises.
 fn offered_by(address: &str) -> HashSet<(i16, i16)> {
-    let request = question(
+    let request = sample_request(
         ListenerKind::Client,
         ApiKey::ApiVersions,
         4,
@@ -453,14 +455,14 @@ pub fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult {
-    let (_machine, ports) = (MachineLock::acquire()?, PortBlock::acquire()?);
+    let ports = PortBlock::acquire()?;
     let quick = "group.initial.rebalance.delay.ms=0\noffsets.topic.num.partitions=1\n";
     let kafka = Kafka::start_with(ports.base(), ports.base() + 100, quick);
     let id = make_topic(&kafka.broker);
     wait_for_coordinator(&kafka.broker);
     let mut frames = String::from(
         "# Requests of every version that Quorate advertises, and what a node of Kafka 4.4.0 \
-         answered.\n# `REWRITE=1 cargo test -p quorate --test kafka versions` \
+         answered.\n# `REWRITE=1 cargo test -p quorate --test long kafka::versions` \
          asks again.\n",
     );
     let mut count = 0;
@@ -477,7 +479,7 @@ fn kafka_understands_and_answers_every_version_that_we_advertise() -> TestResult
                     left_out.push(format!("{api} v{version}"));
                     continue;
                 }
-                let mut request = question(kind, *api, version, id);
+                let mut request = sample_request(kind, *api, version, id);
                 if let ApiRequest::DescribeCluster(request) = &mut request
                     && kind == ListenerKind::Controller
                     && version > 0

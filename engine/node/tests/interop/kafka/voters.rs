@@ -1,10 +1,12 @@
-//! Voters that change, with Kafka's nodes and tools: Kafka's leader adds one of ours, our leader
-//! adds Kafka's, and Kafka's tools upgrade and reassign a quorum of ours.
+//! Tests of voter changes with Kafka's nodes and tools. Each implementation adds the other as a
+//! voter, and Kafka's tools upgrade and reassign a Quorate quorum.
 
-use crate::common::{Finished, TOPIC, TestResult, run, s, voters, wait_for};
-use crate::metadata::{CLUSTER_ID, Kafka};
-use crate::quorum::{Kind, Quorum};
-use crate::toolchain::{Ready, Toolchain, with};
+use crate::common::{
+    FailureDetection, Finished, TOPIC, TestResult, WAIT_LIMIT, fixed_voters, run, wait_for,
+};
+use crate::interop::kafka::metadata::{Kafka, kafka_with_observer};
+use crate::interop::kafka::quorum::{Kind, Quorum};
+use crate::interop::toolchain::{Ready, Toolchain, with};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_config::uuid;
 use quorate_raft::DirectoryId;
@@ -19,17 +21,17 @@ const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsComman
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 
 fn tool(kafka: &Ready, class: &str, arguments: &[&str]) -> Finished {
-    run(with(kafka.command(class), arguments), "", s(90))
+    run(with(kafka.command(class), arguments), "", WAIT_LIMIT)
 }
 
-/// The line of node `id` in a description.
+/// Returns the row for node `id` in the output of `describe --replication`.
 fn line_of(described: &str, id: i32) -> String {
     let mut lines = described.lines();
     let line = lines.find(|line| line.split_whitespace().next() == Some(&id.to_string()));
     line.unwrap_or_default().to_owned()
 }
 
-/// `directory.id` of a node.
+/// Reads the `directory.id` of a data directory.
 fn directory_id(data: &Path) -> String {
     let meta = fs::read_to_string(data.join("meta.properties")).expect("an identity");
     let id = meta
@@ -38,10 +40,10 @@ fn directory_id(data: &Path) -> String {
     id.expect("a directory id").to_owned()
 }
 
-/// Its controller takes our node as a voter, and both are needed for a commit then.
+/// Creates a topic while both nodes are voters, so that the commit needs the Quorate node.
 #[test]
 fn kafkas_leader_adds_and_removes_our_node() -> TestResult {
-    let mut nodes = voters(1).observers(1).cluster_id(CLUSTER_ID).format()?;
+    let mut nodes = kafka_with_observer()?;
     let kafka = Kafka::start_with_voters_in_log(nodes.port(1), nodes.port(1) + 100);
     let servers = format!(
         "controller.quorum.voters=\\ncontroller.quorum.bootstrap.servers={}",
@@ -56,7 +58,7 @@ fn kafkas_leader_adds_and_removes_our_node() -> TestResult {
         "--replication",
     ];
     let is_now = |status: &str| {
-        wait_for(&format!("node 2 is {status}"), s(90), || {
+        wait_for(&format!("node 2 is {status}"), || {
             let described = kafka.tool(QUORUM, &describe).stdout;
             line_of(&described, 2).contains(status).then_some(())
         });
@@ -97,8 +99,8 @@ fn kafkas_leader_adds_and_removes_our_node() -> TestResult {
     Ok(())
 }
 
-/// Has our leader add a node of Kafka's. Kafka's own tool takes seconds, in which the leader would
-/// miss those that stand still.
+/// Asks the Quorate leader to add a Kafka node as a voter. Kafka's own tool takes seconds to start,
+/// and the leader would time out on the suspended voters in the meantime.
 fn add_kafkas(quorum: &Quorum, leader: i32, id: i32) {
     let directory_id = uuid::decode(&format!("KafkaVoterNumber{id:05}A")).expect("an id");
     let address = |id: i32| {
@@ -119,7 +121,7 @@ fn add_kafkas(quorum: &Quorum, leader: i32, id: i32) {
         ..Default::default()
     };
     let (host, port) = address(leader);
-    let client = BlockingClient::connect(&host, port, "test", s(15), &Default::default());
+    let client = BlockingClient::connect(&host, port, "test", WAIT_LIMIT, &Default::default());
     let answer = client.expect("a leader").ask(&request.into());
     let ApiResponse::AddRaftVoter(answer) = answer.expect("an answer") else {
         panic!("another answer");
@@ -127,14 +129,15 @@ fn add_kafkas(quorum: &Quorum, leader: i32, id: i32) {
     assert!(answer.error_code.is_none(), "{answer:?}");
 }
 
-/// Voter 3 has missed two additions, and with Kafka's two nodes it is the majority.
+/// Leaves a majority that consists of two Kafka voters and a Quorate voter that missed their
+/// addition.
 #[test]
 fn kafkas_nodes_that_we_added_elect_with_a_voter_that_has_missed_it() -> TestResult {
     const OURS: [Kind; 3] = [Kind::Quorate; 3];
     let mut quorum = Quorum::start_observed(&OURS, &[Kind::Kafka, Kind::Kafka])?;
     let bootstrap = quorum.bootstrap();
     let command = |arguments: &[&str]| quorum.client(arguments);
-    run(command(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    run(command(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
     let leader = quorum.leader_after(0).leader;
     let mut others: Vec<i32> = (1..=3).filter(|id| *id != leader).collect();
     let late = others.pop().expect("a third voter");
@@ -154,12 +157,11 @@ fn kafkas_nodes_that_we_added_elect_with_a_voter_that_has_missed_it() -> TestRes
     Ok(())
 }
 
-/// The leader is one of those that go, and one of those that stay is Kafka's.
 #[test]
 fn our_leader_is_removed_while_a_node_of_kafkas_votes() -> TestResult {
     let quorum = Quorum::start_observed(&[Kind::Quorate; 3], &[Kind::Kafka])?;
     let command = |arguments: &[&str]| quorum.client(arguments);
-    run(command(&["quorum", "upgrade"]), "", s(30)).expect_success();
+    run(command(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
     let before = quorum.leader_after(0);
     add_kafkas(&quorum, before.leader, 4);
     let staying: Vec<String> = (1..=4)
@@ -173,7 +175,7 @@ fn our_leader_is_removed_while_a_node_of_kafkas_votes() -> TestResult {
         "--voters",
         &staying.join(","),
     ];
-    let printed = run(command(&reassign), "", s(60)).expect_success();
+    let printed = run(command(&reassign), "", WAIT_LIMIT).expect_success();
     let last = format!("voters {}   no reassignment\n", staying.join(","));
     assert!(printed.ends_with(&last), "{printed}");
     assert_ne!(quorum.leader_after(before.epoch).leader, before.leader);
@@ -188,12 +190,15 @@ fn ids(voters: &Voters) -> TestResult<Vec<i32>> {
     Ok(ids)
 }
 
-/// The quorum has fixed voters at first. kafka-features.sh lets them change, and
-/// kafka-reassign-partitions.sh and kafka-metadata-quorum.sh change them.
+/// Starts with fixed voters, enables voter changes with kafka-features.sh, and then changes the
+/// voters with kafka-reassign-partitions.sh and kafka-metadata-quorum.sh.
 #[test]
 fn kafkas_tools_upgrade_and_reassign_our_quorum() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
-    let voters = voters(3).observers(2).start()?;
+    let voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .observers(2)
+        .start()?;
     let client = voters.address(2);
     let server = ["--bootstrap-server", &client];
     let upgrade = [&server[..], &["upgrade", "--feature", "kraft.version=1"]].concat();
@@ -218,7 +223,7 @@ fn kafkas_tools_upgrade_and_reassign_our_quorum() -> TestResult {
     write("4,1,2");
     let executed = with_file("--execute").expect_success();
     assert!(executed.contains("Successfully started"), "{executed}");
-    wait_for("voters 4, 1 and 2", s(60), || {
+    wait_for("voters 4, 1 and 2", || {
         (ids(&voters).ok()? == [1, 2, 4]).then_some(())
     });
     let verified = with_file("--verify").expect_success();
@@ -230,7 +235,7 @@ fn kafkas_tools_upgrade_and_reassign_our_quorum() -> TestResult {
         "{listed}"
     );
 
-    // One that is not there keeps it waiting until it is cancelled.
+    // A plan that includes an unknown node must leave the voters unchanged.
     write("4,1,9");
     let refused = with_file("--execute");
     let said = refused.stdout + &refused.stderr;

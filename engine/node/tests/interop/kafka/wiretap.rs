@@ -1,5 +1,5 @@
-//! Listens to what nodes say to each other, and reads it with our codecs: what is written again
-//! must be the same bytes.
+//! Records the traffic between nodes, and checks that Quorate's codecs decode each frame and
+//! re-encode it to the same bytes.
 
 use bytes::Bytes;
 use quorate_wire::{
@@ -11,16 +11,16 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// Frames that were read.
+/// A summary of the decoded frames.
 #[derive(Debug, Default)]
-pub struct Heard {
-    /// How many, by direction (`REQ` or `RSP`), API and version.
+pub struct FrameSummary {
+    /// The number of frames by direction (`REQ` or `RSP`), API and version.
     pub counts: BTreeMap<String, usize>,
-    /// Of those between two nodes of Kafka the longest of each kind, with its length in front.
+    /// The longest example of each kind of frame between two Kafka nodes, with its length prefix.
     pub examples: BTreeMap<String, Vec<u8>>,
 }
 
-impl Heard {
+impl FrameSummary {
     fn add(&mut self, kind: String, frame: &Bytes, is_between_kafkas: bool) {
         if is_between_kafkas && frame.len() <= EXAMPLE_BYTES_MAX {
             let example = self.examples.entry(kind.clone()).or_default();
@@ -33,42 +33,42 @@ impl Heard {
     }
 }
 
-/// Longer ones show nothing more.
+/// The size limit for example frames, because longer frames add no coverage.
 const EXAMPLE_BYTES_MAX: usize = 2048;
 
-/// Both directions of a connection, to the server first.
+/// The recorded bytes of a connection: first the requests, then the responses.
 type Connection = [Arc<Mutex<Vec<u8>>>; 2];
 
-/// Connections from one port to another. It goes on until the process ends.
+/// A TCP proxy that records all traffic. It runs until the process exits.
 pub struct Wiretap(Arc<Mutex<Vec<Connection>>>);
 
 impl Wiretap {
-    /// Takes connections at port `from` on to port `to`.
+    /// Starts forwarding connections from port `from` to port `to`.
     pub fn start(from: u16, to: u16) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", from)).expect("a free port");
         let connections: Arc<Mutex<Vec<Connection>>> = Arc::default();
         let all = Arc::clone(&connections);
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                // Nobody there: the client learns it by the end of its connection.
+                // If the server is down, the client sees its connection close.
                 let Ok(server) = TcpStream::connect(("127.0.0.1", to)) else {
                     continue;
                 };
-                let heard = Connection::default();
-                carry(&client, &server, &heard[0]);
-                carry(&server, &client, &heard[1]);
-                all.lock().expect("no panic").push(heard);
+                let recorded = Connection::default();
+                forward(&client, &server, &recorded[0]);
+                forward(&server, &client, &recorded[1]);
+                all.lock().expect("no panic").push(recorded);
             }
         });
         Self(connections)
     }
 
-    /// Reads all that was said. `is_kafkas`: whether a client of that name, if any, and the server
-    /// are both of Kafka.
+    /// Decodes all recorded frames and adds them to the summary. `is_kafkas` receives a client id,
+    /// and returns whether both ends of that connection are Kafka nodes.
     ///
     /// # Panics
-    /// On a frame that our codecs cannot read, or write otherwise.
-    pub fn check(&self, is_kafkas: impl Fn(Option<&str>) -> bool, heard: &mut Heard) {
+    /// Panics if a frame cannot be decoded, or if re-encoding changes its bytes.
+    pub fn check(&self, is_kafkas: impl Fn(Option<&str>) -> bool, recorded: &mut FrameSummary) {
         for [requests, responses] in &*self.0.lock().expect("no panic") {
             let mut asked = HashMap::new();
             for frame in frames(&requests.lock().expect("no panic")) {
@@ -76,29 +76,29 @@ impl Wiretap {
                     let version = header.api_version;
                     let is_kafkas = is_kafkas(header.client_id.as_deref());
                     asked.insert(header.correlation_id, (api, version, is_kafkas));
-                    heard.add(format!("REQ {api} v{version}"), &frame, is_kafkas);
+                    recorded.add(format!("REQ {api} v{version}"), &frame, is_kafkas);
                 }
             }
             for frame in frames(&responses.lock().expect("no panic")) {
                 let correlation = i32::from_be_bytes(frame[..4].try_into().expect("a header"));
                 if let Some((api, version, is_kafkas)) = asked.get(&correlation) {
                     check_response(*api, *version, &frame);
-                    heard.add(format!("RSP {api} v{version}"), &frame, *is_kafkas);
+                    recorded.add(format!("RSP {api} v{version}"), &frame, *is_kafkas);
                 }
             }
         }
     }
 }
 
-/// Copies bytes until one side ends, and keeps them.
-fn carry(from: &TcpStream, to: &TcpStream, heard: &Arc<Mutex<Vec<u8>>>) {
+/// Spawns a thread that forwards and records bytes until either side closes.
+fn forward(from: &TcpStream, to: &TcpStream, recorded: &Arc<Mutex<Vec<u8>>>) {
     let clone = |stream: &TcpStream| stream.try_clone().expect("a second handle");
-    let (mut from, mut to, heard) = (clone(from), clone(to), Arc::clone(heard));
+    let (mut from, mut to, recorded) = (clone(from), clone(to), Arc::clone(recorded));
     let _ = to.set_nodelay(true);
     thread::spawn(move || {
         let mut buffer = vec![0; 64 * 1024];
         while let Ok(count @ 1..) = from.read(&mut buffer) {
-            heard
+            recorded
                 .lock()
                 .expect("no panic")
                 .extend_from_slice(&buffer[..count]);
@@ -110,7 +110,7 @@ fn carry(from: &TcpStream, to: &TcpStream, heard: &Arc<Mutex<Vec<u8>>>) {
     });
 }
 
-/// The whole frames in a stream, without their lengths. The last one may have been cut.
+/// Splits a stream into frames without their length prefixes, ignoring an incomplete last frame.
 fn frames(stream: &[u8]) -> Vec<Bytes> {
     let mut rest = stream;
     let mut frames = Vec::new();
@@ -125,7 +125,7 @@ fn frames(stream: &[u8]) -> Vec<Bytes> {
     frames
 }
 
-/// Header and API; `None` for an API that we have no codec for.
+/// Asserts that a request round-trips. Returns its header and API, or `None` for an unknown API.
 fn check_request(frame: &Bytes) -> Option<(RequestHeader, ApiKey)> {
     let mut reader = Reader::new(frame);
     let mut header = RequestHeader::decode_start(&mut reader).expect("a header");

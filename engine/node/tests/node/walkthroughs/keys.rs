@@ -1,21 +1,17 @@
-//! The commands for keys, each page on a new `quorate dev`.
+//! Runs the documented key-value commands, with a new `quorate dev` for each page.
 
 use super::{Machine, blocks};
-use crate::common::{TestResult, scratch_dir};
-use quorate_testbed::{MachineLock, PortBlock};
+use crate::common::{TestResult, cluster};
 use std::fs;
+use std::sync::Arc;
 
-/// Runs `code`, and returns what it printed. Its watch ends after `changes` lines.
+/// Runs `code` and returns its output. Its `quorate watch` is stopped after `changes` lines.
 fn on_new_dev(code: &str, changes: usize) -> TestResult<String> {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
+    let cluster = Arc::new(cluster()?);
     let here = [("quorate watch", "follow quorate watch".to_owned())];
-    let mut machine = Machine::new(dir.path().join("one"), &here);
+    let mut machine = Machine::new(&cluster, "one", &here);
     fs::write(machine.dir.join("logo.png"), b"\x89PNG\0")?;
-    let port = ports.base();
+    let port = cluster.base_port();
     machine.run(&format!("quorate dev --base-port {port}"));
     machine.run_until_done(&format!(
         "quorate list x --bootstrap-server 127.0.0.1:{port}"
@@ -30,7 +26,7 @@ fn on_new_dev(code: &str, changes: usize) -> TestResult<String> {
     Ok(printed)
 }
 
-/// The pages name the offset of the first record. A second election at the start moves it.
+/// Replaces the documented offsets with the actual ones, which a second election would shift.
 fn with_true_offset(code: &str) -> String {
     let first = "quorate put color blue --if-absent";
     code.replace(first, &format!("at=$({first})"))

@@ -1,4 +1,4 @@
-//! docs/security.md leads from nothing to a secured quorum, and from a plain one to a secured one.
+//! Runs the procedures of docs/security.md, which secure a new quorum and a running one.
 
 use super::set_up::{first_config, set_up};
 use super::*;
@@ -7,7 +7,7 @@ const SECURITY: &str = "docs/security.md";
 const FILES: &str = "docs/security-files.md";
 const PASSWORD: &str = "a long password";
 
-/// Makes the certificates and the first user as the page says, and copies them to all machines.
+/// Creates the certificates and the first user as documented, and copies them to all machines.
 fn distribute(machines: &mut [Machine]) -> TestResult {
     let section = blocks(SECURITY, "Set up a secured quorum");
     let [certs, first_user, ..] = &section[..] else {
@@ -31,12 +31,8 @@ fn distribute(machines: &mut [Machine]) -> TestResult {
 
 #[test]
 fn the_security_page_leads_to_a_secured_quorum() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut machines = machines(dir.path(), ports.base(), 3);
+    let cluster = Arc::new(cluster()?);
+    let mut machines = machines(&cluster, 3);
     let section = blocks(SECURITY, "Set up a secured quorum");
     let [_, _, security, admin, users] = &section[..] else {
         panic!("certificates, a user, two files with settings, and further users");
@@ -75,7 +71,7 @@ fn the_security_page_leads_to_a_secured_quorum() -> TestResult {
     Ok(())
 }
 
-/// The configuration with further lines. A key that is there gets the new value.
+/// Returns `config` with `lines` added. They replace existing lines with the same key.
 fn with_lines(config: &str, lines: &str) -> String {
     let key = |line: &str| line.split('=').next().map(str::to_owned);
     let new: Vec<_> = lines.lines().map(key).collect();
@@ -87,12 +83,8 @@ fn with_lines(config: &str, lines: &str) -> String {
 
 #[test]
 fn the_security_page_secures_a_running_quorum() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut machines = machines(dir.path(), ports.base(), 3);
+    let cluster = Arc::new(cluster()?);
+    let mut machines = machines(&cluster, 3);
     for machine in &machines {
         configure(machine, &first_config());
     }

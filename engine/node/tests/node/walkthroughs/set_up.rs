@@ -1,14 +1,14 @@
-//! The ways to set up a quorum that docs/setup.md shows.
+//! Runs the setup procedures of docs/setup.md.
 
 use super::*;
 
-/// The configuration of "Set up a quorum from files".
+/// Returns the configuration block of "Set up a quorum from files".
 pub(super) fn first_config() -> Block {
     blocks("docs/setup.md", "Set up a quorum from files").remove(0)
 }
 
-/// Runs the commands of "Set up a quorum from files" on three configured machines. `options` go to
-/// each command that asks the quorum. The command that describes it.
+/// Runs "Set up a quorum from files" on three configured machines, and adds `options` to each
+/// client command. Returns the command that describes the quorum.
 pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
     let [_, begin, join, describe, reassign] =
         &blocks("docs/setup.md", "Set up a quorum from files")[..]
@@ -19,7 +19,7 @@ pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
     machines[0].run(&begin.code);
     run_on_all(&mut machines[1..], &join.code);
     let describe = with_options(describe);
-    wait_for("both observers are listed", s(60), || {
+    wait_for("both observers are listed", || {
         let printed = machines[0].run(&format!("{describe} --json || true"));
         let observers = ids_of(&serde_json::from_str(&printed).ok()?, "observers");
         (observers == [2, 3]).then_some(())
@@ -32,7 +32,7 @@ pub(super) fn set_up(machines: &mut [Machine], options: &str) -> String {
     describe
 }
 
-/// Does what "Set up fixed voters" says. The command that describes the quorum.
+/// Runs "Set up fixed voters", and returns the command that describes the quorum.
 pub(super) fn set_up_fixed(machines: &mut [Machine]) -> String {
     let [voters, new_id, begin] = &blocks("docs/setup.md", "Set up fixed voters")[..] else {
         panic!("a list of voters, a cluster id, and a start");
@@ -57,12 +57,8 @@ pub(super) fn set_up_fixed(machines: &mut [Machine]) -> String {
 
 #[test]
 fn the_operations_page_sets_up_three_voters_that_outlive_the_first() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut machines = machines(dir.path(), ports.base(), 3);
+    let cluster = Arc::new(cluster()?);
+    let mut machines = machines(&cluster, 3);
     for machine in &machines {
         configure(machine, &first_config());
     }
@@ -77,19 +73,15 @@ fn the_operations_page_sets_up_three_voters_that_outlive_the_first() -> TestResu
 
 #[test]
 fn the_operations_page_starts_three_voters_and_adds_a_fourth() -> TestResult {
-    let (_machine, ports, dir) = (
-        MachineLock::acquire()?,
-        PortBlock::acquire()?,
-        scratch_dir(),
-    );
-    let mut machines = machines(dir.path(), ports.base(), 4);
+    let cluster = Arc::new(cluster()?);
+    let mut machines = machines(&cluster, 4);
     let ([start, use_it], [join, add]) = (
         &blocks("docs/setup.md", "Set up a quorum")[..],
         &blocks("docs/setup.md", "Add a node")[..],
     ) else {
         panic!("a start and its use; a node that joins, and its vote");
     };
-    let takes_any = needs_any_file_system(dir.path()).to_string();
+    let takes_any = needs_any_file_system(cluster.directory()).to_string();
     for (id, machine) in (1..).zip(&mut machines) {
         machine.variables = vec![
             ("QUORATE_LOG_DIRS_ANY_FILE_SYSTEM", takes_any.clone()),

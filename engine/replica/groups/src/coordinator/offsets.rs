@@ -1,6 +1,7 @@
-//! Commits, fetches and deletes the offsets of groups.
+//! Commits, fetches and deletes consumer group offsets.
 //!
-//! Responses describe the end of the log. The caller sends them once that end is committed.
+//! Responses reflect the whole log, including uncommitted records. The caller must hold them back
+//! until those records are committed.
 
 use super::{Coordinator, check_name, code};
 use crate::group::Phase;
@@ -19,25 +20,25 @@ use quorate_wire::offset_fetch::{
 };
 use std::collections::BTreeSet;
 
-/// Kafka's default of `offset.metadata.max.bytes`.
+/// Size limit for the metadata of an offset commit (Kafka's default `offset.metadata.max.bytes`).
 const METADATA_BYTES_MAX: usize = 4096;
-/// A group without members keeps its offset at least this long. It is Kafka's default.
+/// Minimum time for which an empty group's offset is kept after its commit (Kafka's default).
 const RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
-/// From this version on, an OffsetFetch names several groups.
+/// The first OffsetFetch version that can query several groups at once.
 const GROUPS_SINCE: i16 = 8;
 
-/// The log of a leader, as far as it holds offsets.
+/// The coordinator's interface for reading and writing group offsets in the leader's log.
 pub trait OffsetLog {
-    /// The offsets at the end of the log.
+    /// Returns the offsets of all groups as of the end of the log.
     fn offsets(&self) -> &GroupOffsets;
 
-    /// The time, in ms since 1970.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     fn time_ms(&self) -> i64;
 
-    /// Appends the record that sets or deletes the offset of `group`.
+    /// Appends a record that sets the offset of `group`, or deletes it if `offset` is `None`.
     ///
     /// # Errors
-    /// The error for the client. Nothing was appended.
+    /// Returns the error code to send to the client. Nothing is appended in that case.
     fn append(&mut self, group: &str, offset: Option<&CommittedOffset>) -> Result<(), ErrorCode>;
 }
 
@@ -49,7 +50,7 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// Stores the offset of a group.
+    /// Handles an OffsetCommit request, appending the group's new offset to `log`.
     pub fn commit(
         &mut self,
         now: Instant,
@@ -78,7 +79,8 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// The results for the partitions of a topic. `result` gives that of the log's partition.
+    /// Builds the per-partition results for a topic. Calls `result` for the log's partition, and
+    /// reports all others as unknown.
     fn results(
         &self,
         topic: &str,
@@ -95,7 +97,8 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// Members commit for their group. Other clients may do it while the group has no members.
+    /// Checks that the sender may commit offsets for the group. Non-members may do so only while
+    /// the group is empty.
     fn check_committer(
         &mut self,
         now: Instant,
@@ -110,7 +113,7 @@ impl<T> Coordinator<T> {
             .groups
             .get_mut(&request.group_id)
             .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-        group.hear(
+        group.refresh_session(
             now,
             &request.member_id,
             request.group_instance_id.as_deref(),
@@ -138,7 +141,8 @@ impl<T> Coordinator<T> {
         if new.metadata.len() > METADATA_BYTES_MAX {
             return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
         }
-        // Idle consumers repeat their commit every few seconds. One a day shows that they exist.
+        // Idle consumers repeat their commit every few seconds. Storing one per day is enough to
+        // keep the offset from expiring.
         let is_repeated = log.offsets().get(group).is_some_and(|old| {
             (old.offset, old.epoch, &old.metadata) == (new.offset, new.epoch, &new.metadata)
                 && new.time_ms.saturating_sub(old.time_ms) < RETENTION_MS / 7
@@ -179,7 +183,7 @@ impl<T> Coordinator<T> {
         Some(name.clone())
     }
 
-    /// `in_use`: the error for a group with members.
+    /// Deletes a group's offset. Fails with the error code `in_use` if the group has members.
     fn delete(
         &self,
         log: &mut impl OffsetLog,
@@ -235,7 +239,7 @@ impl<T> Coordinator<T> {
     }
 }
 
-/// The committed offsets that a request asks for. `topic`: the name of the log.
+/// Builds the response to an OffsetFetch request. `topic` is the topic name of the log.
 #[must_use]
 pub fn fetch_offsets(
     offsets: &GroupOffsets,
@@ -251,7 +255,7 @@ pub fn fetch_offsets(
             request.topics.as_deref(),
         );
     }
-    // Each group once: a small request must not cause a huge response.
+    // Skip duplicates, so that a small request cannot cause a huge response.
     let mut seen = BTreeSet::new();
     for group in request
         .groups
@@ -267,7 +271,8 @@ pub fn fetch_offsets(
     response
 }
 
-/// `asked` is `None` for all partitions that have an offset.
+/// Builds one group's part of an OffsetFetch response. If `asked` is `None`, it covers every
+/// partition that has an offset.
 fn of_group(
     committed: Option<&CommittedOffset>,
     topic: &str,
@@ -277,7 +282,7 @@ fn of_group(
         name: topic.to_owned(),
         partition_indexes: vec![0],
     });
-    // The text once, for the same reason.
+    // Include the metadata only once, so that repeating a partition cannot inflate the response.
     let mut metadata = committed.map(|one| one.metadata.clone());
     let topics = asked.unwrap_or(all.as_slice()).iter().map(|asked| {
         let partitions = asked.partition_indexes.iter().map(|&partition_index| {

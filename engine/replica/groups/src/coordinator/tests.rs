@@ -1,4 +1,4 @@
-//! Rebalances, sessions and commits, request by request.
+//! Tests rebalances, sessions and offset commits by sending individual requests to a coordinator.
 
 use super::offsets::OffsetLog;
 use super::*;
@@ -34,8 +34,8 @@ impl OffsetLog for Log {
     }
 }
 
-/// A coordinator whose requests are numbered.
-struct Driven {
+/// A test harness around a coordinator that uses sequence numbers as request tokens.
+struct Harness {
     coordinator: Coordinator<usize>,
     out: Responses<usize>,
     requests: usize,
@@ -60,7 +60,7 @@ fn joining(id: &str, instance: Option<&str>, protocols: &[&str]) -> JoinGroupReq
     }
 }
 
-impl Driven {
+impl Harness {
     fn new() -> Self {
         Self {
             coordinator: Coordinator::new(Epoch(3), "t"),
@@ -91,7 +91,7 @@ impl Driven {
         self.response(token).expect("a response")
     }
 
-    /// The part of each member is its id.
+    /// Sends a SyncGroup request that uses each member's id as its assignment.
     fn sync(&mut self, joined: &JoinGroupResponse) -> usize {
         let assignments = joined.members.iter().map(|member| MemberAssignment {
             member_id: member.member_id.clone(),
@@ -164,7 +164,7 @@ impl Driven {
         self.coordinator.on_tick(self.now, &mut self.out);
     }
 
-    /// The only member of a stable group.
+    /// Joins and syncs the first member, which leaves the group stable.
     fn first(&mut self) -> JoinGroupResponse {
         let token = self.join("");
         let joined = self.joined(token);
@@ -175,68 +175,68 @@ impl Driven {
 
 #[test]
 fn second_member_waits_for_the_first_and_remains_after_its_session() {
-    let mut driven = Driven::new();
-    let old = driven.first();
-    let second = driven.join("");
-    assert_eq!(driven.response::<JoinGroupResponse>(second), None);
+    let mut harness = Harness::new();
+    let old = harness.first();
+    let second = harness.join("");
+    assert_eq!(harness.response::<JoinGroupResponse>(second), None);
     assert_eq!(
-        driven.heartbeat(&old, None),
+        harness.heartbeat(&old, None),
         ErrorCode::REBALANCE_IN_PROGRESS
     );
-    assert_eq!(driven.commit("g", &old, 5, 0), ErrorCode::NONE);
-    let first = driven.join(&old.member_id);
-    let (first, second) = (driven.joined(first), driven.joined(second));
+    assert_eq!(harness.commit("g", &old, 5, 0), ErrorCode::NONE);
+    let first = harness.join(&old.member_id);
+    let (first, second) = (harness.joined(first), harness.joined(second));
     assert_eq!((first.members.len(), second.members.len()), (2, 0));
     assert_eq!(
-        driven.commit("g", &old, 6, 0),
+        harness.commit("g", &old, 6, 0),
         ErrorCode::ILLEGAL_GENERATION
     );
     assert_eq!(
-        driven.commit("g", &first, 6, 0),
+        harness.commit("g", &first, 6, 0),
         ErrorCode::REBALANCE_IN_PROGRESS
     );
-    let waiting = driven.sync(&second);
-    assert_eq!(driven.part(waiting), None);
-    driven.sync(&first);
-    assert_eq!(driven.part(waiting).unwrap(), second.member_id);
+    let waiting = harness.sync(&second);
+    assert_eq!(harness.part(waiting), None);
+    harness.sync(&first);
+    assert_eq!(harness.part(waiting).unwrap(), second.member_id);
 
-    driven.pass(999);
-    assert_eq!(driven.heartbeat(&second, None), ErrorCode::NONE);
-    driven.pass(1);
+    harness.pass(999);
+    assert_eq!(harness.heartbeat(&second, None), ErrorCode::NONE);
+    harness.pass(1);
     assert_eq!(
-        driven.heartbeat(&second, None),
+        harness.heartbeat(&second, None),
         ErrorCode::REBALANCE_IN_PROGRESS
     );
     assert_eq!(
-        driven.commit("g", &first, 7, 0),
+        harness.commit("g", &first, 7, 0),
         ErrorCode::UNKNOWN_MEMBER_ID
     );
-    let again = driven.join(&second.member_id);
-    assert_eq!(driven.joined(again).leader, second.member_id);
-    assert_eq!(driven.log.offsets.get("g").unwrap().offset, Offset(5));
+    let again = harness.join(&second.member_id);
+    assert_eq!(harness.joined(again).leader, second.member_id);
+    assert_eq!(harness.log.offsets.get("g").unwrap().offset, Offset(5));
 }
 
 #[test]
 fn member_that_only_sends_heartbeats_is_removed_after_the_rebalance_timeout() {
-    let mut driven = Driven::new();
-    let stuck = driven.first();
-    let second = driven.join("");
+    let mut harness = Harness::new();
+    let stuck = harness.first();
+    let second = harness.join("");
     for _ in 0..6 {
         assert_eq!(
-            driven.heartbeat(&stuck, None),
+            harness.heartbeat(&stuck, None),
             ErrorCode::REBALANCE_IN_PROGRESS
         );
-        driven.pass(500);
+        harness.pass(500);
     }
-    let second = driven.joined(second);
+    let second = harness.joined(second);
     assert_eq!(second.members.len(), 1);
-    // This one never hands in an assignment.
+    // The new group leader never submits an assignment.
     for _ in 0..6 {
-        assert_eq!(driven.heartbeat(&second, None), ErrorCode::NONE);
-        driven.pass(500);
+        assert_eq!(harness.heartbeat(&second, None), ErrorCode::NONE);
+        harness.pass(500);
     }
     assert_eq!(
-        driven.heartbeat(&second, None),
+        harness.heartbeat(&second, None),
         ErrorCode::UNKNOWN_MEMBER_ID
     );
 }
@@ -244,19 +244,19 @@ fn member_that_only_sends_heartbeats_is_removed_after_the_rebalance_timeout() {
 #[test]
 fn restarted_member_with_a_fixed_id_keeps_its_part_and_fences_the_old_process() {
     for version in [5, 9] {
-        let mut driven = Driven::new();
-        let old = driven.send_join(version, joining("", Some("a"), &["range"]));
-        let old = driven.joined(old);
-        driven.sync(&old);
-        let new = driven.send_join(version, joining("", Some("a"), &["range"]));
-        let new = driven.joined(new);
+        let mut harness = Harness::new();
+        let old = harness.send_join(version, joining("", Some("a"), &["range"]));
+        let old = harness.joined(old);
+        harness.sync(&old);
+        let new = harness.send_join(version, joining("", Some("a"), &["range"]));
+        let new = harness.joined(new);
         assert_eq!(new.generation_id, old.generation_id);
         assert_eq!(new.skip_assignment, version == 9);
         assert_eq!(new.leader == new.member_id, version == 9);
-        let synced = driven.sync(&new);
-        assert_eq!(driven.part(synced).unwrap(), old.member_id);
+        let synced = harness.sync(&new);
+        assert_eq!(harness.part(synced).unwrap(), old.member_id);
         assert_eq!(
-            driven.heartbeat(&old, Some("a")),
+            harness.heartbeat(&old, Some("a")),
             ErrorCode::FENCED_INSTANCE_ID
         );
     }
@@ -264,11 +264,11 @@ fn restarted_member_with_a_fixed_id_keeps_its_part_and_fences_the_old_process() 
 
 #[test]
 fn joins_outside_the_limits_get_their_errors() {
-    let mut driven = Driven::new();
-    driven.first();
+    let mut harness = Harness::new();
+    harness.first();
     let mut error_of = |request| {
-        let token = driven.send_join(9, request);
-        driven.joined(token).error_code
+        let token = harness.send_join(9, request);
+        harness.joined(token).error_code
     };
     let good = || joining("", None, &["sticky", "range"]);
     assert_eq!(
@@ -295,61 +295,61 @@ fn joins_outside_the_limits_get_their_errors() {
     assert!(
         (0..20_000).any(|n| error_of(named(n.to_string())) == ErrorCode::GROUP_MAX_SIZE_REACHED)
     );
-    assert!(driven.coordinator.memory <= MEMORY_MAX);
+    assert!(harness.coordinator.memory <= MEMORY_MAX);
 }
 
 #[test]
 fn only_members_change_the_offset_of_a_group_with_members() {
-    let mut driven = Driven::new();
-    let (member, outsider) = (driven.first(), JoinGroupResponse::default());
-    let delete = |driven: &mut Driven| {
+    let mut harness = Harness::new();
+    let (member, outsider) = (harness.first(), JoinGroupResponse::default());
+    let delete = |harness: &mut Harness| {
         let request = DeleteGroupsRequest {
             groups_names: vec!["g".into()],
         };
-        driven
+        harness
             .coordinator
-            .delete_groups(&mut driven.log, &request)
+            .delete_groups(&mut harness.log, &request)
             .results[0]
             .error_code
     };
     assert_eq!(
-        driven.commit("g", &outsider, 1, 0),
+        harness.commit("g", &outsider, 1, 0),
         ErrorCode::UNKNOWN_MEMBER_ID
     );
-    assert_eq!(delete(&mut driven), ErrorCode::NON_EMPTY_GROUP);
-    driven.leave(&member.member_id);
+    assert_eq!(delete(&mut harness), ErrorCode::NON_EMPTY_GROUP);
+    harness.leave(&member.member_id);
     for _ in 0..3 {
-        assert_eq!(driven.commit("g", &outsider, 1, 0), ErrorCode::NONE);
+        assert_eq!(harness.commit("g", &outsider, 1, 0), ErrorCode::NONE);
     }
-    assert_eq!(driven.log.records, 1, "a repeated commit writes nothing");
-    assert_eq!(delete(&mut driven), ErrorCode::NONE);
-    assert_eq!(delete(&mut driven), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(harness.log.records, 1, "a repeated commit writes nothing");
+    assert_eq!(delete(&mut harness), ErrorCode::NONE);
+    assert_eq!(delete(&mut harness), ErrorCode::GROUP_ID_NOT_FOUND);
 }
 
 #[test]
 fn full_space_is_taken_only_from_groups_that_were_unused_for_a_week() {
-    let mut driven = Driven::new();
+    let mut harness = Harness::new();
     let outsider = JoinGroupResponse::default();
     assert_eq!(
-        driven.commit("g", &outsider, 1, 4097),
+        harness.commit("g", &outsider, 1, 4097),
         ErrorCode::OFFSET_METADATA_TOO_LARGE
     );
-    assert_eq!(driven.commit("g", &outsider, 1, 4096), ErrorCode::NONE);
-    driven.first();
+    assert_eq!(harness.commit("g", &outsider, 1, 4096), ErrorCode::NONE);
+    harness.first();
     for number in 0..253 {
-        driven.log.time_ms += 1;
+        harness.log.time_ms += 1;
         assert_eq!(
-            driven.commit(&number.to_string(), &outsider, 1, 4096),
+            harness.commit(&number.to_string(), &outsider, 1, 4096),
             ErrorCode::NONE
         );
     }
     assert_eq!(
-        driven.commit("new", &outsider, 1, 4096),
+        harness.commit("new", &outsider, 1, 4096),
         ErrorCode::INVALID_COMMIT_OFFSET_SIZE
     );
-    driven.log.time_ms += 8 * 24 * 3_600_000;
-    assert_eq!(driven.commit("new", &outsider, 1, 4096), ErrorCode::NONE);
-    let kept = ["g", "0", "1"].map(|group| driven.log.offsets.get(group).is_some());
+    harness.log.time_ms += 8 * 24 * 3_600_000;
+    assert_eq!(harness.commit("new", &outsider, 1, 4096), ErrorCode::NONE);
+    let kept = ["g", "0", "1"].map(|group| harness.log.offsets.get(group).is_some());
     assert_eq!(kept, [true, false, true]);
 }
 
@@ -363,34 +363,34 @@ fn random_requests_are_each_answered_once_and_leave_nothing_behind() {
                 .wrapping_add(1);
             (state >> 33) as usize % limit
         };
-        let mut driven = Driven::new();
+        let mut harness = Harness::new();
         for _ in 0..200 {
-            let recent = driven.requests.saturating_sub(below(8));
-            let known: JoinGroupResponse = driven.response(recent).unwrap_or_default();
+            let recent = harness.requests.saturating_sub(below(8));
+            let known: JoinGroupResponse = harness.response(recent).unwrap_or_default();
             let instance = [None, None, Some("a"), Some("b")][below(4)];
             let protocols = [&["x"][..], &["y", "x"], &["y"]][below(3)];
             match below(8) {
-                0..3 => drop(driven.send_join(
+                0..3 => drop(harness.send_join(
                     [3, 9][below(2)],
                     joining(&known.member_id, instance, protocols),
                 )),
-                3..5 => drop(driven.sync(&known)),
-                5 => drop(driven.heartbeat(&known, instance)),
-                6 => driven.leave(&known.member_id),
-                _ => driven.pass(below(1200) as u64),
+                3..5 => drop(harness.sync(&known)),
+                5 => drop(harness.heartbeat(&known, instance)),
+                6 => harness.leave(&known.member_id),
+                _ => harness.pass(below(1200) as u64),
             }
         }
-        (0..20).for_each(|_| driven.pass(1000));
-        driven.out.sort_by_key(|(token, _)| *token);
+        (0..20).for_each(|_| harness.pass(1000));
+        harness.out.sort_by_key(|(token, _)| *token);
         assert!(
-            driven
+            harness
                 .out
                 .iter()
                 .map(|(token, _)| *token)
-                .eq(1..=driven.requests),
+                .eq(1..=harness.requests),
             "seed {seed}"
         );
-        for (_, response) in &driven.out {
+        for (_, response) in &harness.out {
             let version = if matches!(response, ApiResponse::JoinGroup(_)) {
                 9
             } else {
@@ -403,8 +403,8 @@ fn random_requests_are_each_answered_once_and_leave_nothing_behind() {
             );
         }
         let left = (
-            driven.coordinator.memory,
-            driven.coordinator.next_deadline(),
+            harness.coordinator.memory,
+            harness.coordinator.next_deadline(),
         );
         assert_eq!(left, (0, None), "seed {seed}");
     }

@@ -1,62 +1,66 @@
-//! Batches that got a retriable error on a connection, and no other result since.
+//! Tracks open (unresolved) batches, whose latest result on a connection was a retriable error.
 //!
-//! Such an open batch may be in the log. After a final error, librdkafka and the Java client would
-//! send it again with a new epoch, and the log would have it twice.
+//! An open batch may already be in the log. If a later batch got a final error, librdkafka and the
+//! Java client would resend the open batch with a new epoch, and it would be stored twice.
 
 use super::recent::Recent;
-use super::{Numbered, is_before, is_promise, is_retriable};
-use crate::client_service::context::LineId;
+use super::{BatchIdentity, is_acknowledgement, is_before, is_retriable};
+use crate::client_service::context::ConnectionKey;
 use quorate_raft::{ErrorCode, Instant};
 
-/// Open batches of one producer on one connection. Clients have at most five in flight.
+/// Maximum unresolved batches tracked per producer and connection. Clients have at most five in
+/// flight.
 const OPEN_MAX: usize = 8;
 
-/// Producers retry in order. A refused batch that returns for this long without the open batch
-/// before it proves that the open batch has ended, for example at another leader.
+/// How long a non-retriable error is withheld while an earlier batch is unresolved.
+///
+/// Producers retry in order. If only the later batch is resent for this long, the earlier one must
+/// have been resolved, for example by another leader.
 const HELD_BACK_MS: u64 = 2_000;
 
-/// A batch that was sent behind an open one arrives within this time, a client's usual timeout.
+/// Maximum expected delay between two pipelined batches, equal to the usual client timeout.
 const BEHIND_MS: u64 = 30_000;
 
 struct Open {
     first_sequence: i32,
     arrived: Instant,
-    /// The arrival at which its final error was first held back.
+    /// When a non-retriable error for this batch was first withheld.
     held_since: Option<Instant>,
 }
 
-/// The open batches by connection, producer id and epoch. Followers note them too, because they
-/// may lead when the next batch arrives.
+/// Batches awaiting a retry, by connection, producer id and epoch. Followers track them too,
+/// because they may be the leader when the next batch arrives.
 #[derive(Default)]
-pub(in crate::client_service) struct OpenBatches(Recent<(LineId, i64, i16), Vec<Open>>);
+pub(in crate::client_service) struct OpenBatches(Recent<(ConnectionKey, i64, i16), Vec<Open>>);
 
 impl OpenBatches {
-    /// Whether `batch` was sent behind the first batch of its producer, and that one is open.
+    /// Returns whether `batch` was pipelined behind its producer's first batch, which still awaits
+    /// a retry.
     pub(in crate::client_service) fn is_behind_first(
         &mut self,
         now: Instant,
-        line: LineId,
-        batch: &Numbered,
+        connection: ConnectionKey,
+        batch: &BatchIdentity,
     ) -> bool {
         let numbers = batch.numbers;
-        let key = (line, numbers.producer_id, numbers.producer_epoch);
+        let key = (connection, numbers.producer_id, numbers.producer_epoch);
         let is_first =
             |one: &Open| one.first_sequence == 0 && now.ms_since(one.arrived) < BEHIND_MS;
         let open = self.0.get_mut(&key).filter(|_| numbers.first_sequence != 0);
         open.is_some_and(|open| open.iter().any(is_first))
     }
 
-    /// Notes the result of a batch that `arrived` on a connection. True if `error` is final, and
-    /// the batch must get a retriable error instead.
+    /// Records a batch's result. Returns `true` if `error` must be replaced by a retriable error
+    /// because an earlier batch is unresolved.
     pub(in crate::client_service) fn holds_back(
         &mut self,
         arrived: Instant,
-        line: LineId,
-        batch: &Numbered,
+        connection: ConnectionKey,
+        batch: &BatchIdentity,
         error: ErrorCode,
     ) -> bool {
         let numbers = batch.numbers;
-        let key = (line, numbers.producer_id, numbers.producer_epoch);
+        let key = (connection, numbers.producer_id, numbers.producer_epoch);
         let own = numbers.first_sequence;
         let noted = |held_since| Open {
             first_sequence: own,
@@ -79,7 +83,7 @@ impl OpenBatches {
         if held_since.is_some_and(|since| arrived.ms_since(since) >= HELD_BACK_MS) {
             open.retain(|one| !is_before(one.first_sequence, own));
         }
-        let is_final = !is_promise(error) && !is_retriable(error);
+        let is_final = !is_acknowledgement(error) && !is_retriable(error);
         let is_held = is_final && open.iter().any(|one| is_before(one.first_sequence, own));
         if is_held || is_retriable(error) {
             if open.len() == OPEN_MAX {

@@ -1,66 +1,70 @@
-//! The last refused batch of each idempotent producer.
+//! Tracks the last rejected batch of each idempotent producer.
 //!
-//! A refusal does not use up its sequence numbers: librdkafka would take the success of the next
-//! batch for a success of the refused one. The numbers form a gap, which the producer may fill or
-//! skip. Another leader knows the gap only if the log has the refusal.
+//! A rejected batch does not consume its sequence numbers, because librdkafka would take the
+//! success of the next batch as a success of the rejected one. The numbers form a gap, which the
+//! producer may fill or skip. A new leader knows the gap only if the rejection is in the log.
 
 use super::recent::Recent;
-use super::{Numbered, is_before};
-use crate::client_service::context::LineId;
+use super::{BatchIdentity, is_before};
+use crate::client_service::context::ConnectionKey;
 use quorate_format::LoggedRefusal;
 use quorate_raft::{Epoch, ErrorCode, Instant, Offset};
 use quorate_storage::{DerivedState, SequenceError, sequence_after};
 
-/// After this time, the same bytes on the same connection are a new batch. An application may retry
-/// a record, and some clients then build the same batch with the same numbers.
+/// Time after which an identical batch on the same connection counts as new. When an application
+/// resends a record, some clients build the same batch with the same sequence numbers.
 const SAME_REFUSAL_MS: u64 = 30_000;
 
-/// The fate of a batch that the log does not have.
+/// The result of the sequence check for a batch that is not yet in the log.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::client_service) enum Judgement {
-    /// It is the next batch of its producer.
+pub(in crate::client_service) enum SequenceDecision {
+    /// The batch is next in its producer's sequence.
     Next {
-        /// The sequence number that the log expects. The numbers up to the batch were refused.
+        /// The sequence number that the log expects. Any numbers from here up to the batch were
+        /// rejected.
         gap_start: i32,
     },
-    /// It was refused before, with this error and message. The log may have that at this offset.
+    /// The batch was already rejected. Holds the error, its message, and the offset of the
+    /// rejection record, if any.
     Again(ErrorCode, String, Option<Offset>),
-    /// It follows a refused batch, and its producer may not know of the refusal yet.
+    /// The batch follows a rejected batch, and the producer may not have seen that error yet.
     BehindRefused,
-    /// No refusal explains its numbers.
+    /// The batch has a sequence error that no earlier rejection explains.
     Sequence(SequenceError),
 }
 
 struct Refused {
     record: LoggedRefusal,
     message: String,
-    /// The producer's last refusal in the log at that time: this one, an earlier one, or none.
+    /// The producer's latest rejection record in the log when this entry was created. It may belong
+    /// to an earlier batch.
     logged: Option<(Offset, LoggedRefusal)>,
     at: Instant,
-    /// The connection of its last arrival.
-    line: LineId,
-    /// The leader's epoch, until the producer appends again. In that epoch, the gap is certain.
+    /// The connection on which the rejected batch last arrived.
+    connection: ConnectionKey,
+    /// The leader epoch in which the sequence gap is known to be open. Cleared when the producer
+    /// appends again.
     last_in: Option<Epoch>,
-    /// The connection on which the next batch has arrived once.
-    next_arrived: Option<LineId>,
+    /// The connection on which the batch after the rejected one has already arrived once.
+    next_arrived: Option<ConnectionKey>,
 }
 
-/// Refusals by producer id.
+/// The last rejected batch of each producer, by producer id.
 #[derive(Default)]
 pub(in crate::client_service) struct RefusedBatches(Recent<i64, Refused>);
 
 impl RefusedBatches {
-    /// Makes the memory of a producer agree with the log, which other leaders may have changed.
+    /// Reconciles a producer's cached rejection with the log, which other leaders may have changed.
     pub(in crate::client_service) fn follow(
         &mut self,
         now: Instant,
-        line: LineId,
+        connection: ConnectionKey,
         leader_epoch: Epoch,
         id: i64,
         state: &DerivedState,
     ) {
         let logged = state.refusals.get(id);
-        // Such a refusal may rest on records that another leader has truncated.
+        // An unlogged condition failure may depend on records that another leader has truncated.
         let is_outdated = |known: &mut Refused| {
             let is_unlogged = known.record.failed.is_some() && known.offset().is_none();
             is_unlogged && known.last_in.is_some_and(|epoch| epoch != leader_epoch)
@@ -76,7 +80,7 @@ impl RefusedBatches {
             let message = record
                 .failed
                 .map_or_else(earlier, |failed| failed.to_string());
-            self.remember(now, line, leader_epoch, (record, message), state);
+            self.remember(now, connection, leader_epoch, (record, message), state);
         }
         if logged.is_some()
             && let Some(known) = self.0.get_mut(&id)
@@ -87,18 +91,22 @@ impl RefusedBatches {
         }
     }
 
-    /// Judges a batch that the log does not have. `out_of_order` is what the log says of it.
-    pub(in crate::client_service) fn judge(
+    /// Checks a new batch's sequence numbers, allowing for gaps left by rejected batches.
+    /// `out_of_order` is the result of the log's own sequence check.
+    pub(in crate::client_service) fn check_sequence(
         &mut self,
         now: Instant,
-        line: LineId,
+        connection: ConnectionKey,
         leader_epoch: Epoch,
-        batch: &Numbered,
+        batch: &BatchIdentity,
         out_of_order: Option<SequenceError>,
-    ) -> Judgement {
+    ) -> SequenceDecision {
         let numbers = batch.numbers;
         let first = numbers.first_sequence;
-        let by_log = out_of_order.map_or(Judgement::Next { gap_start: first }, Judgement::Sequence);
+        let by_log = out_of_order.map_or(
+            SequenceDecision::Next { gap_start: first },
+            SequenceDecision::Sequence,
+        );
         let Some(refused) = self.0.get_mut(&numbers.producer_id) else {
             return by_log;
         };
@@ -107,7 +115,7 @@ impl RefusedBatches {
             return by_log;
         }
         if numbers.producer_epoch < old.producer_epoch {
-            return Judgement::Sequence(SequenceError::OldEpoch {
+            return SequenceDecision::Sequence(SequenceError::OldEpoch {
                 producer_id: old.producer_id,
                 current: old.producer_epoch,
                 found: numbers.producer_epoch,
@@ -117,8 +125,9 @@ impl RefusedBatches {
             == (old.first_sequence, old.last_sequence, old.crc)
         {
             refused.next_arrived = None;
-            let is_same_line = std::mem::replace(&mut refused.line, line) == line;
-            if !is_same_line || now.ms_since(refused.at) < SAME_REFUSAL_MS {
+            let is_same_connection =
+                std::mem::replace(&mut refused.connection, connection) == connection;
+            if !is_same_connection || now.ms_since(refused.at) < SAME_REFUSAL_MS {
                 return refused.again();
             }
         }
@@ -137,20 +146,20 @@ impl RefusedBatches {
             return refused.again();
         }
         let is_next = first == sequence_after(old.last_sequence, 1);
-        let skips = is_next && refused.next_arrived.replace(line) == Some(line);
+        let skips = is_next && refused.next_arrived.replace(connection) == Some(connection);
         if skips || first == old.first_sequence {
-            return Judgement::Next { gap_start };
+            return SequenceDecision::Next { gap_start };
         }
-        Judgement::BehindRefused
+        SequenceDecision::BehindRefused
     }
 
-    /// The numbers for the refusal of a batch that was [`Judgement::Next`].
+    /// Builds the rejection record, without its error, for a batch that passed the sequence check.
     pub(in crate::client_service) fn record_of(
         &mut self,
-        batch: &Numbered,
+        batch: &BatchIdentity,
         gap_start: i32,
     ) -> LoggedRefusal {
-        let Numbered { numbers, crc } = *batch;
+        let BatchIdentity { numbers, crc } = *batch;
         let earlier = self
             .0
             .get_mut(&numbers.producer_id)
@@ -167,11 +176,12 @@ impl RefusedBatches {
         }
     }
 
-    /// Such a batch got a final error. `state` has the refusal, if the log has it.
+    /// Remembers that a batch got a non-retriable error. If the rejection was logged, `state` must
+    /// already include it.
     pub(in crate::client_service) fn remember(
         &mut self,
         now: Instant,
-        line: LineId,
+        connection: ConnectionKey,
         leader_epoch: Epoch,
         (record, message): (LoggedRefusal, String),
         state: &DerivedState,
@@ -181,16 +191,16 @@ impl RefusedBatches {
             message,
             logged: state.refusals.get(record.producer_id),
             at: now,
-            line,
+            connection,
             last_in: Some(leader_epoch),
             next_arrived: None,
         };
         self.0.insert(record.producer_id, refused);
     }
 
-    /// A batch that was [`Judgement::Next`] is in the log. The refusal stays, for delayed copies
-    /// and for a truncation that opens the gap again.
-    pub(in crate::client_service) fn on_appended(&mut self, batch: &Numbered) {
+    /// Closes the producer's sequence gap after a successful append. The rejection is kept, because
+    /// a delayed duplicate may arrive or a truncation may reopen the gap.
+    pub(in crate::client_service) fn on_appended(&mut self, batch: &BatchIdentity) {
         if let Some(refused) = self.0.get_mut(&batch.numbers.producer_id) {
             refused.last_in = None;
         }
@@ -198,13 +208,13 @@ impl RefusedBatches {
 }
 
 impl Refused {
-    /// Where the log has this refusal.
+    /// Returns the offset of this rejection's record, if it was logged.
     fn offset(&self) -> Option<Offset> {
         let (offset, logged) = self.logged?;
         (logged == self.record).then_some(offset)
     }
 
-    fn again(&self) -> Judgement {
-        Judgement::Again(self.record.error, self.message.clone(), self.offset())
+    fn again(&self) -> SequenceDecision {
+        SequenceDecision::Again(self.record.error, self.message.clone(), self.offset())
     }
 }

@@ -1,33 +1,36 @@
-//! Fetches with a key filter, for lists and watches.
+//! Serves fetches with a key prefix filter, which lists and watches use.
 //!
-//! Such a reader takes the log slice by slice, until a slice has records for it or its time is
-//! over. Another thread filters each slice, unless that is only a short end of the log. Few slices
-//! are under way at once. The other readers wait in line, and hold no records.
+//! A filtered reader scans the log in slices until one contains a match or its wait time expires.
+//! Slices are filtered on a worker thread, except for short ones at the end of the log. A fixed
+//! number of slots limits the slices in flight. Other readers queue for a slot and hold no records
+//! meanwhile.
 
 use super::{Context, Reader, Readers, Requester, ended_wait};
 use crate::replica::CommittedRead;
 use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
-use crate::work::prefix_filter::{AT_ONCE_BYTES_MAX, Filtered, filter, is_quick};
+use crate::work::prefix_filter::{Filtered, INLINE_BYTES_MAX, filter, is_quick};
 use bytes::Bytes;
 use quorate_format::Decompressor;
 use quorate_raft::Instant;
 use quorate_wire::fetch::{FetchPartition, KeyFilter, PREFIX_BYTES_MAX};
 use std::collections::VecDeque;
 
-/// The size of a slice, unless its first batch is larger.
+/// Maximum bytes of log scanned in one step, unless a single batch is larger.
 const SLICE_BYTES: usize = 1 << 20;
 
-/// Slices that are being read from the disk or filtered, at most.
+/// Maximum number of log slices being read from disk or filtered at the same time.
 const SLICES_MAX: usize = 4;
 
-/// A reader that gets no turn for so long gets a response. Its client would give up otherwise.
-const LINE_WAIT_MS: u64 = 1_000;
+/// Maximum wait for a filter slot. The reader then gets an empty response, so that its client does
+/// not time out.
+const SLOT_WAIT_MS: u64 = 1_000;
 
 #[derive(Default)]
 pub(super) struct Filters {
-    /// Each with the end of its wait.
-    line: VecDeque<(Instant, Reader)>,
-    /// A slice counts until its result is back, even if its reader is gone.
+    /// Readers queued for a filter slot, with their deadlines.
+    queue: VecDeque<(Instant, Reader)>,
+    /// Filter jobs in flight. A job keeps its slot until it finishes, even if its reader has
+    /// disconnected.
     filtering: Vec<(CheckId, Option<Reader>)>,
     ready: VecDeque<BatchCheck>,
     next_id: u64,
@@ -35,22 +38,22 @@ pub(super) struct Filters {
 
 impl Filters {
     pub(super) fn len(&self) -> usize {
-        self.line.len() + self.filtering.len()
+        self.queue.len() + self.filtering.len()
     }
 
     pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.line.retain(|(_, reader)| !is_gone(reader.requester));
+        self.queue.retain(|(_, reader)| !is_gone(reader.requester));
         for (_, reader) in &mut self.filtering {
             reader.take_if(|reader| is_gone(reader.requester));
         }
     }
 
-    pub(super) fn wait_for_turn(&mut self, now: Instant, reader: Reader) {
-        self.line.push_back((now.plus_ms(LINE_WAIT_MS), reader));
+    pub(super) fn wait_for_slot(&mut self, now: Instant, reader: Reader) {
+        self.queue.push_back((now.plus_ms(SLOT_WAIT_MS), reader));
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.line.front().map(|(until, _)| *until)
+        self.queue.front().map(|(until, _)| *until)
     }
 }
 
@@ -59,21 +62,21 @@ pub(super) fn is_invalid(partition: &FetchPartition) -> bool {
     prefix.is_some_and(|prefix| prefix.len() > PREFIX_BYTES_MAX || partition.is_repair)
 }
 
-/// Gives a new reader the filter of its request, if that has one.
+/// Configures a new reader with its request's key filter, if there is one.
 pub(super) fn attach(reader: &mut Reader, asked: &KeyFilter) {
     let Some(prefix) = &asked.prefix else { return };
     reader.filter = Some(Box::new(KeyFilter {
-        // A copy, so that a waiting reader does not keep the buffer of its connection.
+        // Copy the prefix, so that a waiting reader does not keep the receive buffer alive.
         prefix: Some(Bytes::copy_from_slice(prefix)),
         ..*asked
     }));
     reader.bytes_max = reader.bytes_max.min(SLICE_BYTES);
-    // The first record is worth a response.
+    // Respond as soon as one record matches.
     reader.lacking = 0;
 }
 
-/// Skips the replaced values that the reader does not need. Returns whether the reader gets its
-/// response now, without records.
+/// Skips overwritten values that the reader does not need. Returns whether the Fetch should now
+/// complete without records.
 pub(super) fn skip_and_is_done(cx: &Context, reader: &mut Reader) -> bool {
     let Some(filter) = &reader.filter else {
         return false;
@@ -101,11 +104,12 @@ impl Readers {
     }
 
     pub(super) fn has_filter_work(&self) -> bool {
-        !self.filters.ready.is_empty() || !self.filters.line.is_empty() && self.has_room_for_slice()
+        !self.filters.ready.is_empty()
+            || !self.filters.queue.is_empty() && self.has_room_for_slice()
     }
 
-    /// Reads the next slice. `None`: the reader must wait for its turn. A reader at the end of the
-    /// log needs no turn, so long scans do not delay it.
+    /// Reads the next slice to filter, or returns `None` if the reader must queue for a slot. Short
+    /// reads from memory need no slot, so long scans do not delay watches.
     pub(super) fn read_slice(
         &mut self,
         cx: &mut Context,
@@ -116,13 +120,13 @@ impl Readers {
         }
         let (end, bytes_max) = (
             reader.end(cx.replica),
-            reader.bytes_max.min(AT_ONCE_BYTES_MAX),
+            reader.bytes_max.min(INLINE_BYTES_MAX),
         );
         let needs_disk = Some(reader.next) < end && !cx.replica.serves_from_memory(reader.next);
         (!needs_disk).then(|| cx.replica.read_below(reader.next, bytes_max, end))
     }
 
-    /// Filters a slice at once, or hands it out.
+    /// Filters a slice inline if that is cheap, and otherwise passes it to the worker thread.
     pub(super) fn filter(&mut self, cx: &mut Context, reader: Reader, slice: Vec<Bytes>) {
         let prefix = reader.filter.as_ref().and_then(|one| one.prefix.as_ref());
         let (from, prefix) = (reader.next, prefix.expect("the reader has a filter"));
@@ -149,16 +153,17 @@ impl Readers {
             self.filters.filtering.push((id, Some(reader)));
         } else {
             cx.replica.recycle(slice);
-            self.filters.wait_for_turn(cx.now.instant, reader);
+            self.filters.wait_for_slot(cx.now.instant, reader);
         }
     }
 
-    /// The next slice for the thread that filters.
+    /// Returns the next filter job for the worker thread.
     pub(in crate::client_service) fn next_filter(&mut self) -> Option<BatchCheck> {
         self.filters.ready.pop_front()
     }
 
-    /// A slice is filtered. Its reader takes the next one after those that wait in line.
+    /// Handles a finished filter job. If nothing matched, its reader continues after the queued
+    /// readers.
     pub(in crate::client_service) fn on_filtered(
         &mut self,
         cx: &mut Context,
@@ -170,13 +175,13 @@ impl Readers {
         };
         let (_, reader) = self.filters.filtering.swap_remove(at);
         let reader = reader.and_then(|reader| self.respond_if_found(cx, reader, filtered));
-        self.give_turns(cx);
+        self.assign_filter_slots(cx);
         if let Some(reader) = reader {
             self.read(cx, reader);
         }
     }
 
-    /// Returns the reader if its slice had no record for it.
+    /// Responds with the matching records, or returns the reader if it should keep scanning.
     fn respond_if_found(
         &mut self,
         cx: &mut Context,
@@ -195,16 +200,16 @@ impl Readers {
         None
     }
 
-    /// Serves the readers in line, as far as there is room for their slices, and ends long waits.
-    pub(super) fn give_turns(&mut self, cx: &mut Context) {
-        while !self.filters.line.is_empty()
+    /// Assigns free filter slots to queued readers, and responds to those that have timed out.
+    pub(super) fn assign_filter_slots(&mut self, cx: &mut Context) {
+        while !self.filters.queue.is_empty()
             && self.has_room_for_slice()
-            && let Some((_, reader)) = self.filters.line.pop_front()
+            && let Some((_, reader)) = self.filters.queue.pop_front()
         {
             self.read(cx, reader);
         }
         let now = cx.now.instant;
-        while let Some((_, reader)) = self.filters.line.pop_front_if(|(until, _)| *until <= now) {
+        while let Some((_, reader)) = self.filters.queue.pop_front_if(|(until, _)| *until <= now) {
             cx.responses.push(ended_wait(cx.broker, cx.replica, reader));
         }
     }

@@ -1,4 +1,4 @@
-//! A response that the core drops changes nothing in the replica either.
+//! Tests that a response which the Raft core ignores has no effect on the replica.
 
 use super::*;
 use quorate_format::{
@@ -6,10 +6,10 @@ use quorate_format::{
 };
 use quorate_raft::FetchResponse;
 
-/// A replaced leader may respond to an old Fetch with a record that is never committed.
+/// A deposed leader may answer an old Fetch with a record that is never committed.
 #[test]
 fn policy_in_a_dropped_response_does_not_count() {
-    let mut driven = Driven::leader(3);
+    let mut harness = Harness::leader(3);
     let voter = LoggedVoter {
         key: introduction(2).replica,
         listeners: vec![VoterListener {
@@ -39,7 +39,7 @@ fn policy_in_a_dropped_response_does_not_count() {
         next_offset: None,
         snapshot: None,
     });
-    let replica = &mut driven.member.replica;
-    replica.on_response(driven.now, 2, RequestId(u64::MAX), &response, &records);
+    let replica = &mut harness.member.replica;
+    replica.on_response(harness.now, 2, RequestId(u64::MAX), &response, &records);
     assert_eq!(replica.cleanup_policy().cleanup, Cleanup::Keep);
 }

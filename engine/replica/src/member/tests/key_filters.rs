@@ -1,4 +1,4 @@
-//! Fetches with a key filter: the work that they hand out, its bound and its order.
+//! Tests the scheduling, limits and fairness of fetches with a key filter.
 
 use super::*;
 use crate::client_service::BatchCheck;
@@ -7,19 +7,19 @@ use quorate_wire::fetch::{
     FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, KeyFilter, PREFIX_BYTES_MAX,
 };
 
-/// A leader whose thread for filters works only when told.
+/// A test leader whose filter jobs run only on demand.
 struct Filtering {
-    driven: Driven,
+    harness: Harness,
     slices: VecDeque<BatchCheck>,
-    /// With the number of the connection.
+    /// The Fetch responses sent so far, each with its connection number.
     responses: Vec<(u64, FetchPartitionResponse)>,
 }
 
 impl Filtering {
-    /// The log has ten records of 20 kB at the offsets 1 to 10. Each is a slice of its own.
+    /// Creates a leader with ten 20 kB records at offsets 1 to 10, each needing its own filter job.
     fn new() -> Self {
         let mut leader = Self {
-            driven: Driven::leader(1),
+            harness: Harness::leader(1),
             slices: VecDeque::new(),
             responses: Vec::new(),
         };
@@ -33,8 +33,8 @@ impl Filtering {
             key: Some(key.as_bytes()),
             ..NewRecord::value(1_000, value)
         });
-        self.driven.send(0, 60_000, builder.build());
-        self.driven.report_flush();
+        self.harness.send(0, 60_000, builder.build());
+        self.harness.report_flush();
         self.turn();
     }
 
@@ -58,7 +58,7 @@ impl Filtering {
             }],
             ..Default::default()
         };
-        let Driven { member, now, .. } = &mut self.driven;
+        let Harness { member, now, .. } = &mut self.harness;
         let origin = Origin {
             connection: ConnectionId::of_number(connection),
             slot: Slot::nowhere(ApiKey::Fetch, 12),
@@ -71,8 +71,8 @@ impl Filtering {
     }
 
     fn turn(&mut self) {
-        self.driven.member.finish_turn(self.driven.now);
-        while let Some(work) = self.driven.member.next_work(self.driven.now) {
+        self.harness.member.finish_turn(self.harness.now);
+        while let Some(work) = self.harness.member.next_work(self.harness.now) {
             if let Work::Answer(answer) = &work
                 && let Some(ApiResponse::Fetch(fetch)) = answer.response()
             {
@@ -83,36 +83,36 @@ impl Filtering {
                 assert!(slice.is_for_reader());
                 self.slices.push_back(slice);
             } else {
-                self.driven.carry_out(work);
+                self.harness.carry_out(work);
             }
         }
         assert!(self.slices.len() <= 4, "{} slices", self.slices.len());
     }
 
-    /// Filters so many slices at most. Returns their number.
+    /// Runs up to `slices_max` filter jobs and returns how many ran.
     fn work(&mut self, slices_max: usize) -> usize {
         let mut done = 0;
         while done < slices_max
             && let Some(slice) = self.slices.pop_front()
         {
             let filtered = slice.run(&mut Decompressor::new());
-            self.driven.member.on_checked(self.driven.now, filtered);
+            self.harness.member.on_checked(self.harness.now, filtered);
             self.turn();
             done += 1;
         }
         done
     }
 
-    /// The connection, the offsets of the records and the next offset of each new response.
-    fn told(&mut self) -> Vec<(u64, Vec<i64>, i64)> {
-        let told = self.responses.drain(..).map(|(connection, response)| {
+    /// Drains the responses as tuples of connection number, record offsets and next offset.
+    fn results(&mut self) -> Vec<(u64, Vec<i64>, i64)> {
+        let results = self.responses.drain(..).map(|(connection, response)| {
             assert_eq!(response.error_code, ErrorCode::NONE);
             let bytes = response.records.concat();
             let found = batches(&bytes).flat_map(|one| records(&bytes[one.unwrap().1]).unwrap());
             let offsets = found.map(|record| record.unwrap().offset.0).collect();
             (connection, offsets, response.next_offset.0)
         });
-        told.collect()
+        results.collect()
     }
 }
 
@@ -122,21 +122,21 @@ fn readers_take_turns_at_four_slices_and_a_watch_at_the_end_needs_no_turn() {
     (1..=50).for_each(|connection| leader.fetch(connection, 1, b"app/"));
     leader.fetch(51, 11, b"app/");
     leader.put("app/a", b"");
-    assert_eq!(leader.told(), [(51, vec![11], 12)]);
+    assert_eq!(leader.results(), [(51, vec![11], 12)]);
     assert_eq!(leader.work(450), 450);
-    assert_eq!(leader.told(), [], "each reader has had nine slices");
+    assert_eq!(leader.results(), [], "each reader has had nine slices");
     assert_eq!(leader.work(usize::MAX), 50);
     let all: Vec<_> = (1..=50).map(|number| (number, vec![11], 12)).collect();
-    assert_eq!(leader.told(), all);
+    assert_eq!(leader.results(), all);
 }
 
 #[test]
 fn reader_without_a_turn_gets_a_response_after_a_second() {
     let mut leader = Filtering::new();
     (1..=5).for_each(|connection| leader.fetch(connection, 1, b"app/"));
-    leader.driven.now.instant = leader.driven.now.instant.plus_ms(1_000);
+    leader.harness.now.instant = leader.harness.now.instant.plus_ms(1_000);
     leader.turn();
-    assert_eq!(leader.told(), [(5, vec![], -1)]);
+    assert_eq!(leader.results(), [(5, vec![], -1)]);
 }
 
 #[test]
@@ -144,10 +144,10 @@ fn quiet_prefix_gets_one_response_with_its_new_position() {
     let mut leader = Filtering::new();
     leader.fetch(1, 11, b"app/");
     (0..100).for_each(|_| leader.put("other", b""));
-    assert_eq!((leader.work(1), leader.told()), (0, vec![]));
-    leader.driven.now.instant = leader.driven.now.instant.plus_ms(500);
+    assert_eq!((leader.work(1), leader.results()), (0, vec![]));
+    leader.harness.now.instant = leader.harness.now.instant.plus_ms(500);
     leader.turn();
-    assert_eq!(leader.told(), [(1, vec![], 111)]);
+    assert_eq!(leader.results(), [(1, vec![], 111)]);
 }
 
 #[test]
@@ -156,12 +156,12 @@ fn slices_of_closed_connections_count_until_they_are_back() {
     for connection in 1..=20 {
         leader.fetch(connection, 1, b"app/");
         let gone = [ConnectionId::of_number(connection)];
-        leader.driven.member.service.forget(Lane::Clients, &gone);
+        leader.harness.member.service.forget(Lane::Clients, &gone);
     }
     leader.fetch(21, 10, b"");
     assert_eq!(leader.work(usize::MAX), 5);
-    assert_eq!(leader.told(), [(21, vec![10], 11)]);
-    assert_eq!(leader.driven.member.service.waiting_fetches(), 0);
+    assert_eq!(leader.results(), [(21, vec![10], 11)]);
+    assert_eq!(leader.harness.member.service.waiting_fetches(), 0);
 }
 
 #[test]
@@ -170,12 +170,12 @@ fn former_leader_tells_the_progress_of_a_filter_before_its_error() {
     leader.fetch(1, 1, b"app/");
     leader.fetch(2, 11, b"app/");
     assert_eq!(leader.work(usize::MAX), 10);
-    let member = &mut leader.driven.member;
+    let member = &mut leader.harness.member;
     (member.service).on_leadership_lost(&mut member.replica, &mut member.responses);
     leader.turn();
     let (_, refused) = leader.responses.remove(0);
     assert_eq!(refused.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!(leader.told(), [(1, vec![], 11)]);
+    assert_eq!(leader.results(), [(1, vec![], 11)]);
 }
 
 #[test]

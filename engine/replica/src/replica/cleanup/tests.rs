@@ -1,4 +1,4 @@
-//! What three replicas remove, and when.
+//! Tests retention and compaction on a quorum of three replicas.
 
 mod quorum;
 
@@ -27,7 +27,7 @@ fn earliest(quorum: &mut Quorum, node: usize) -> i64 {
     quorum.replica(node).earliest_offset().0
 }
 
-/// Runs a case without a mistake and, where mutants work, with one.
+/// Asserts that `case` passes normally, and that it fails with `mutant` if mutants are enabled.
 fn holds_without(mutant: CleanupMutant, case: impl Fn(Option<CleanupMutant>) -> bool) {
     assert!(case(None));
     assert!(!cfg!(feature = "mutants") || !case(Some(mutant)));
@@ -90,7 +90,7 @@ fn quiet_log_compacts_and_keeps_tombstones_for_their_time_and_the_last_for_good(
     }
 }
 
-/// The slow node stands for an observer that was away: the others do not wait for it.
+/// The slow node simulates an offline observer, whose compaction the voters do not wait for.
 #[test]
 fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
     for policy in [&["cleanup.policy=keep"], &["cleanup.policy=delete"]] {
@@ -166,7 +166,8 @@ fn tombstones_stay_beside_a_voter_of_an_older_release() {
     assert_eq!(of_key(&quorum.read(None), "user"), [false]);
 }
 
-/// Whether a node that was down during a policy still has all records when it leads.
+/// Returns whether a node that was down while `policy` was briefly active still has all records
+/// after catching up.
 fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -> bool {
     let mut quorum = Quorum::new(&[]);
     let late = quorum.follower();
@@ -431,6 +432,30 @@ fn snapshot_after_a_trim_waits_for_its_room() {
     quorum.pass(1_000);
     assert!(quorum.replica(leader).snapshots.is_making());
     assert!(quorum.replica(leader).snapshot_room() > 0);
+}
+
+#[test]
+fn trimming_resumes_after_the_leaders_snapshot_has_overtaken_a_trim() {
+    let mut quorum = Quorum::new(COMPACT);
+    let slow = quorum.follower();
+    let log_start = |quorum: &mut Quorum| quorum.replica(slow).raft().log_start_offset();
+    quorum.nodes[slow].holds_trims = true;
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    assert!(quorum.replica(slow).snapshots.is_trimming());
+    quorum.nodes[slow].is_slow = true;
+    while log_start(&mut quorum) == Offset(0) {
+        (0..4).for_each(|_| fill(&mut quorum));
+        quorum.pass(500);
+    }
+    quorum.nodes[slow].is_slow = false;
+    quorum.nodes[slow].holds_trims = false;
+    quorum.pass(1_000);
+
+    let before = log_start(&mut quorum);
+    fill(&mut quorum);
+    quorum.pass(1_000);
+    assert!(log_start(&mut quorum) > before);
 }
 
 #[test]

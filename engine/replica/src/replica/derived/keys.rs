@@ -1,7 +1,8 @@
-//! Keeps the index of the keys at the end of the log.
+//! Keeps the key index up to date with the log.
 //!
-//! A new index reads the snapshot and the log, one step in each turn. An index also falls behind
-//! at a batch that takes long to decompress, while another thread hashes its keys.
+//! Normally each batch is indexed as it is appended. A new index first scans the snapshot and the
+//! log, one bounded step per loop iteration. The index also falls behind when a batch is too large
+//! to decompress inline and a worker thread has to hash its keys.
 
 use super::key_index::KeyIndex;
 use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
@@ -12,35 +13,36 @@ use quorate_format::{BatchError, BatchHeader, Codec, Decompressor};
 use quorate_raft::{Instant, Offset};
 use std::collections::VecDeque;
 
-/// The loop decompresses so many bytes of one batch, and so many in one turn.
+/// Maximum decompressed size of a batch that is indexed on the raft loop.
 const BATCH_BYTES_MAX: u64 = 128 << 10;
-const TURN_BYTES_MAX: usize = 2 << 20;
+const ITERATION_BYTES_MAX: usize = 2 << 20;
 
-/// The pause after a read that has failed.
+/// Delay before a failed read is retried.
 const RETRY_MS: u64 = 100;
 
-/// The reason why an index that is behind takes no step.
+/// What a lagging key index is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wait {
     Time(Instant),
-    /// After an empty read of a snapshot, the index goes on at this offset.
+    /// A disk read. For a snapshot read, also holds the offset to skip to if the result is empty.
     Read(ReadId, Option<Offset>),
     Hashes(CheckId),
     Failed,
 }
 
-/// The index, while the log serves conditions on keys.
+/// The key index and its catch-up state. The index exists only while key conditions are enabled.
 #[derive(Default)]
 pub(crate) struct Keys {
     pub index: Option<KeyIndex>,
     pub hasher: KeyHasher,
-    /// The memory for the keys of one batch.
+    /// A reusable buffer for the keys of one batch.
     pub scratch: BatchKeys,
-    /// The earliest offset when the index began.
+    /// The log's earliest offset at the time the index was created.
     pub start: Offset,
-    /// The index has no value whose tombstone is before this offset and gone.
+    /// The offset from which the index needs every tombstone. If compaction removes such tombstones
+    /// before they are read, the build must restart.
     pub tombstones_from: Offset,
-    /// Batches from the end of the index on.
+    /// Batches that have been read but not yet indexed.
     unread: VecDeque<Bytes>,
     wait: Option<Wait>,
     decompressor: Decompressor,
@@ -67,13 +69,14 @@ impl Keys {
         self.index = index.and_then(|mut index| index.truncate(end).then_some(index));
     }
 
-    /// A leader has put the keys of a producer's batch into the index before.
+    /// Indexes an appended batch if the index ends right before it. A leader has already indexed
+    /// produced batches while checking their conditions.
     pub(super) fn on_append(&mut self, header: &BatchHeader, batch: &[u8]) {
         if self
             .index
             .as_ref()
             .is_some_and(|index| index.end() == header.base_offset)
-            && self.decompressed < TURN_BYTES_MAX
+            && self.decompressed < ITERATION_BYTES_MAX
         {
             self.tombstones_from = Offset(0);
             self.take(header, batch);
@@ -87,7 +90,8 @@ impl Keys {
         }
     }
 
-    /// Follows a log that ends at `end` by one step. Returns the next offset that it needs.
+    /// Advances the index one step toward `end`. Returns the offset to read from if it needs more
+    /// batches.
     pub(crate) fn step(&mut self, now: Instant, end: Offset) -> Option<Offset> {
         self.decompressed = 0;
         match self.wait {
@@ -100,14 +104,15 @@ impl Keys {
         (next < end && self.wait.is_none()).then_some(next)
     }
 
-    /// The batches that [`Self::step`] has asked for were in memory.
+    /// Indexes the batches that [`Self::step`] requested, when they were found in memory.
     pub(crate) fn on_batches(&mut self, now: Instant, batches: Vec<Bytes>) {
         self.unread.extend(batches);
         self.take_unread(now);
         self.wait.get_or_insert(Wait::Time(now));
     }
 
-    /// They are being read, perhaps from a snapshot that ends at `snapshot_end`.
+    /// Records that a disk read for the index has started. `snapshot_end` is set if it reads a
+    /// snapshot.
     pub(crate) fn on_reading(&mut self, id: ReadId, snapshot_end: Option<Offset>) {
         self.wait = Some(Wait::Read(id, snapshot_end));
     }
@@ -169,13 +174,13 @@ impl Keys {
                     CheckTask::Keys(header, batch, self.hasher),
                 );
                 (self.hashing, self.wait) = (Some(BatchCheck { id, task }), Some(Wait::Hashes(id)));
-            } else if self.decompressed >= TURN_BYTES_MAX {
+            } else if self.decompressed >= ITERATION_BYTES_MAX {
                 self.wait = Some(Wait::Time(now));
             }
         }
     }
 
-    /// Puts the next batch into the index. False if that is work for another thread.
+    /// Adds a batch to the index. Returns `false` if the batch must go to a worker thread instead.
     fn take(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         let index = self.index.as_mut().expect("only an index has batches");
         if !header.is_control() {

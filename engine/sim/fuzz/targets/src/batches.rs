@@ -1,6 +1,7 @@
-//! Record batches as a producer or a peer sends them, and the marks of an active segment.
+//! Fuzzes the parsing of record batches, and of the marks that record write groups in an active
+//! segment.
 
-use crate::signs::{sign_all, sign_mark};
+use crate::checksums::{fix_batch_crcs, fix_mark_crc};
 use crate::source::Source;
 use quorate_format::{
     BatchHeader, Codec, Condition, ConditionSettings, Decompressor, LogIdentity, LoggedRefusal,
@@ -9,16 +10,17 @@ use quorate_format::{
 };
 use quorate_raft::Offset;
 
-/// So that an input takes no more than some milliseconds.
+/// The decompression limit, which keeps the time per input to a few milliseconds.
 const DECOMPRESSED_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Input: a flag (1: sign every batch anew, so that changes get past the CRC), then batches.
+/// Fuzzes batch parsing and validation. The input is a flag byte followed by batches. If the flag's
+/// low bit is set, the CRCs are recomputed so that mutations pass the checksum.
 pub fn batches(data: &[u8]) {
     let mut source = Source::new(data);
-    let signs = source.byte() & 1 != 0;
+    let fixes_crc = source.byte() & 1 != 0;
     let mut bytes = source.rest().to_vec();
-    if signs {
-        sign_all(&mut bytes);
+    if fixes_crc {
+        fix_batch_crcs(&mut bytes);
     }
     let mut end = 0;
     for found in walk(&bytes) {
@@ -42,7 +44,7 @@ pub fn batches(data: &[u8]) {
     if info.codec == Codec::None {
         let all: Result<Vec<_>, _> = records(&bytes).expect("they were checked").collect();
         assert_eq!(all.map(|all| all.len()), Ok(info.count as usize));
-        // The check and the index must see the same conditions, or one would be ignored.
+        // Validation and the key index must see the same conditions, or one would be ignored.
         let records = keyed_records(&header, &bytes[quorate_format::BATCH_HEADER_BYTES..]);
         let mut headers = records.flat_map(|record| record.expect("it was checked").headers());
         assert_eq!(
@@ -67,22 +69,23 @@ fn read(batch: &[u8]) {
     }
 }
 
-/// Input: a flag (1: seal it anew), then the block of a mark.
+/// Checks that a decoded segment mark survives a round trip. The input is a flag byte, whose low
+/// bit recomputes the checksum, followed by the mark's block.
 pub fn marks(data: &[u8]) {
     const IDENTITY: LogIdentity = LogIdentity([7; 16]);
     const BASE: Offset = Offset(100);
     let mut source = Source::new(data);
-    let signs = source.byte() & 1 != 0;
+    let fixes_crc = source.byte() & 1 != 0;
     let mut block = source.rest().to_vec();
     block.resize(MARK_BYTES, 0);
-    if signs {
-        sign_mark(&mut block);
+    if fixes_crc {
+        fix_mark_crc(&mut block);
     }
     let Some(mark) = Mark::decode(&block, IDENTITY, BASE) else {
         return;
     };
     if mark.slots() == 2 {
-        // As release 0.1 had them: read, and never written.
+        // This format of release 0.1 is read but never written.
         return;
     }
     let mut again = vec![0; MARK_BYTES];

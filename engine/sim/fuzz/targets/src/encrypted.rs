@@ -1,5 +1,5 @@
-//! Streams that arrive over TLS: a connection sees the same requests as without it, and what is no
-//! TLS does no harm.
+//! Fuzzes TLS connections. A stream must yield the same requests with and without TLS, and bytes
+//! that are not valid TLS must never reach the request parser.
 
 use crate::frames::{pieces, requests_of, requests_over};
 use crate::source::Source;
@@ -17,7 +17,7 @@ use std::sync::OnceLock;
 
 const HOST: &str = "localhost";
 
-/// Both ends of all connections.
+/// The server and client TLS configurations, shared by all inputs.
 struct Ends {
     gate: Gate,
     client: ClientSecurity,
@@ -72,11 +72,11 @@ fn enter() -> Channel {
     security.channel
 }
 
-/// Bytes that the client sends as they are.
+/// A client that sends a fixed plaintext and ignores responses.
 #[derive(Default)]
-struct Words(Option<Vec<u8>>);
+struct Plaintext(Option<Vec<u8>>);
 
-impl Speaker for Words {
+impl Speaker for Plaintext {
     fn received(&mut self, _: &[u8]) {}
 
     fn take_output(&mut self) -> Option<Vec<u8>> {
@@ -86,27 +86,29 @@ impl Speaker for Words {
     fn recycle(&mut self, _: Vec<u8>) {}
 }
 
-/// Has both ends agree, and gives what the listener's end receives when the client sends `stream`.
+/// Completes a TLS handshake with `listener` and returns `stream` as encrypted by the client.
 fn encrypt(listener: &mut Channel, stream: &[u8]) -> Vec<u8> {
     let mut client = ends().client.channel(HOST).expect("a channel");
-    let mut words = Words::default();
+    let mut plaintext = Plaintext::default();
     let mut connection = Connection::new(ListenerKind::Client, Limits::default());
     while !client.is_open() || !listener.is_open() {
-        if let Some(bytes) = client.take_output(&mut words) {
+        if let Some(bytes) = client.take_output(&mut plaintext) {
             listener
                 .received(&bytes, &mut connection)
                 .expect("a handshake");
         }
         if let Some(bytes) = listener.take_output(&mut connection) {
-            client.received(&bytes, &mut words).expect("a handshake");
+            client
+                .received(&bytes, &mut plaintext)
+                .expect("a handshake");
         }
     }
-    words.0 = Some(stream.to_vec());
-    client.take_output(&mut words).unwrap_or_default()
+    plaintext.0 = Some(stream.to_vec());
+    client.take_output(&mut plaintext).unwrap_or_default()
 }
 
-/// Input: what is done with the stream, how many bytes say where it is cut, these bytes, and the
-/// stream.
+/// Fuzzes a TLS listener. The input consists of a flag byte that selects raw or encrypted delivery,
+/// the number of chunk sizes, the chunk sizes, and the stream.
 pub fn encrypted(data: &[u8]) {
     let mut source = Source::new(data);
     let is_raw = source.byte() & 1 != 0;

@@ -1,6 +1,7 @@
-//! etcd's snapshot file and WAL, as `quorate-etcd` reads them.
+//! Fuzzes the readers for etcd's snapshot file and WAL in `quorate-etcd`.
 //!
-//! A file has at least 50 KiB, so an input is a list of changes to a sound one.
+//! A snapshot file has at least 50 KiB, so an input is interpreted as a list of edits to a valid
+//! file.
 
 use bytes::Bytes;
 use quorate_etcd::api::framing::Format;
@@ -13,8 +14,8 @@ use std::sync::LazyLock;
 
 const PAGE_BYTES: usize = 4096;
 
-/// It has a branch, leases, and versions on both sides of a Compact.
-static SOUND: LazyLock<Vec<u8>> = LazyLock::new(|| {
+/// A valid snapshot file with a branch page, leases, and revisions before and after a compaction.
+static VALID_FILE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let large = format!(
         r#"{{"put":{{"key":"Yw","value":"{}"}}}}"#,
         "A".repeat(21_800)
@@ -48,7 +49,7 @@ fn file_of(store: &Store) -> Vec<u8> {
     file
 }
 
-/// Gives the first two pages correct checksums (FNV-1a).
+/// Recomputes the FNV-1a checksums of the two meta pages.
 fn seal(file: &mut [u8]) {
     for page in file.chunks_mut(PAGE_BYTES).take(2) {
         let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
@@ -57,13 +58,15 @@ fn seal(file: &mut [u8]) {
     }
 }
 
-/// No file stops the reader. A member can load what it accepts, and write it again.
+/// Checks that no file makes the readers panic, and that an accepted snapshot can be loaded and
+/// written again.
 ///
-/// Each three bytes of `data` are a page, a place in its first bytes, and the new byte there.
+/// Every three bytes of `data` encode one edit: a page, a position in its first 512 bytes, and the
+/// new byte.
 pub fn etcd_files(data: &[u8]) {
     let _ = wal::parse(data);
     let _ = backup::read(Cursor::new(data), false);
-    let mut file = SOUND.clone();
+    let mut file = VALID_FILE.clone();
     let pages = file.len() / PAGE_BYTES;
     for &[page, place, byte] in data.as_chunks().0 {
         let (page, half) = (usize::from(page & 127) % pages, usize::from(page >> 7));

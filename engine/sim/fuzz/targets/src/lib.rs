@@ -1,12 +1,14 @@
-//! What the fuzz targets do: each takes bytes and panics only if the code under test has a fault.
+//! The fuzz targets. Each takes arbitrary bytes and panics only if the code under test has a bug.
 //!
-//! Plain functions, so that `cargo test` replays the corpus with the stable compiler; the binaries
-//! that libFuzzer drives are one line each. Besides "no panic" every target states what must hold
-//! of whatever is accepted: it comes back the same, it is what a second way of reading it says.
+//! The targets are plain functions, so `cargo test` can replay the corpus on the stable compiler,
+//! and the libFuzzer binaries are one-line wrappers. Besides the absence of panics, each target
+//! checks a property of the accepted inputs, such as an encoding round trip or agreement between
+//! two parsers.
 #![forbid(unsafe_code)]
 
 mod admin;
 mod batches;
+mod checksums;
 pub mod corpus;
 mod encrypted;
 mod etcd;
@@ -16,7 +18,6 @@ mod messages;
 mod node;
 mod recovery;
 mod settings;
-mod signs;
 mod source;
 mod state_files;
 
@@ -32,11 +33,11 @@ pub use recovery::recovery;
 pub use settings::settings;
 pub use state_files::state_files;
 
-/// A target: no bytes, whatever they are, make it panic.
+/// A fuzz target, which must not panic on any input.
 pub type Target = fn(&[u8]);
 
-/// All targets, by the name of their binary and of their directory in the corpus. A name comes
-/// before the shorter ones with which it begins.
+/// All targets, with the name of their binary and corpus. Regression files are matched by prefix,
+/// so a name must come before any name that is a prefix of it.
 pub const TARGETS: &[(&str, Target)] = &[
     ("requests", requests),
     ("responses", responses),

@@ -1,7 +1,7 @@
-//! Recovery of a damaged data directory: whatever stands in its files, opening the log refuses with
-//! a reason or gives a log that can be read whole and that opens to the same end again.
+//! Fuzzes the recovery of a damaged data directory. Opening the log must either fail with an error,
+//! or yield a log that is readable to its end and reopens with the same end offset.
 
-use crate::signs::{sign_all, sign_mark};
+use crate::checksums::{fix_batch_crcs, fix_mark_crc};
 use crate::source::Source;
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, BatchHeader, MARK_BYTES, NewRecord, batches};
@@ -13,7 +13,7 @@ use quorate_storage::{
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-/// Small, so that a log has several.
+/// The segment size, kept small so that the test log has several segments.
 const SEGMENT_BYTES: u64 = 32 * 1024;
 const QUORUM_EPOCH: Epoch = Epoch(9);
 const MARKER: &str = ".quorate_cleanshutdown";
@@ -30,7 +30,8 @@ pub(crate) fn log_config() -> LogConfig {
     }
 }
 
-/// Input: which of two logs, then edits: a file, what to do, where, how many bytes, the bytes.
+/// Fuzzes log recovery. The first byte selects a crashed or a cleanly closed log. Up to eight edits
+/// follow, each with a file, an operation, a position, a length and data.
 pub fn recovery(data: &[u8]) {
     static LOGS: OnceLock<[SimDisk; 2]> = OnceLock::new();
     let logs = LOGS.get_or_init(|| [running_log(), stopped_log()]);
@@ -46,7 +47,7 @@ pub fn recovery(data: &[u8]) {
         return;
     };
     let end = opened.log_end;
-    // After a clean stop old bytes are looked at when they are read, and not before.
+    // After a clean shutdown, old data is verified only when it is read.
     let was_read = opened.report.batches.is_some();
     match read_whole(&disk, &opened) {
         Ok(reached) => assert_eq!(reached, end, "a log is readable to its end"),
@@ -61,7 +62,7 @@ pub fn recovery(data: &[u8]) {
     }
 }
 
-/// Five segments and an active one, as a killed node leaves them.
+/// Builds a log with several segments, as a killed node would leave it.
 fn running_log() -> SimDisk {
     let disk = SimDisk::new();
     disk.create_dir_all(&dir()).expect("a healthy disk");
@@ -70,7 +71,7 @@ fn running_log() -> SimDisk {
     disk
 }
 
-/// The same, cleanly stopped.
+/// Builds a log with several segments that was closed cleanly.
 fn stopped_log() -> SimDisk {
     let disk = running_log();
     let mut log = open_log(disk.clone(), log_config(), QUORUM_EPOCH).expect("a healthy log");
@@ -81,7 +82,7 @@ fn stopped_log() -> SimDisk {
     disk
 }
 
-/// Batches of three epochs, the first of them `epoch`.
+/// Appends 24 batches across three epochs, starting with `epoch`.
 fn append_some(writer: &mut LogWriter<SimDisk>, epoch: i32) {
     for number in 0..24_u8 {
         let mut batch =
@@ -103,7 +104,7 @@ fn append_some(writer: &mut LogWriter<SimDisk>, epoch: i32) {
     }
 }
 
-/// Carries out the writer's I/O until nothing is left of it.
+/// Runs the writer's I/O until none is pending.
 fn settle(writer: &mut LogWriter<SimDisk>) {
     while let Some(io) = writer.poll() {
         let done = match io {
@@ -117,7 +118,7 @@ fn settle(writer: &mut LogWriter<SimDisk>) {
     }
 }
 
-/// One edit of one file.
+/// Applies the next edit from the fuzz input to one file.
 fn edit(disk: &SimDisk, source: &mut Source<'_>) {
     let mut names = disk.list(&dir()).expect("a directory");
     names.push(MARKER.to_owned());
@@ -135,13 +136,13 @@ fn edit(disk: &SimDisk, source: &mut Source<'_>) {
         3 => disk.put(&path, &bytes),
         4 => disk.edit(&path, |file| {
             overwrite(file, at, &bytes);
-            sign_all(file);
+            fix_batch_crcs(file);
         }),
-        // Counted from the end: the marks are there.
+        // Count the position from the end of the file, where the marks are.
         _ => disk.edit(&path, |file| {
             let at = file.len().saturating_sub(at);
             overwrite(file, at, &bytes);
-            sign_marks(file);
+            fix_mark_crcs(file);
         }),
     }
 }
@@ -151,14 +152,15 @@ fn overwrite(file: &mut [u8], at: usize, bytes: &[u8]) {
     file[at..at + count].copy_from_slice(&bytes[..count]);
 }
 
-/// Gives the two mark slots at the end of a segment the checksums of their content.
-fn sign_marks(file: &mut [u8]) {
+/// Recomputes the checksums of the last two mark slots of a segment.
+fn fix_mark_crcs(file: &mut [u8]) {
     for slot in file.rchunks_exact_mut(MARK_BYTES).take(2) {
-        sign_mark(slot);
+        fix_mark_crc(slot);
     }
 }
 
-/// Reads the log as a lagging replica would get it. Where it ends.
+/// Reads the whole log through the path that serves lagging replicas, and returns the offset
+/// reached.
 fn read_whole(disk: &SimDisk, opened: &OpenedLog<SimDisk>) -> Result<Offset, ReadError> {
     let mut next = opened.log_start;
     while next < opened.log_end {

@@ -1,5 +1,5 @@
-//! Decides who gets in and with which rights, by the files or by the log. Nothing here takes a lock
-//! once the quorum has switched.
+//! Admits connections and computes their permissions, from the files or the log. Once users are
+//! stored in the log, the normal path takes no lock.
 
 use super::tables::Tables;
 use super::view::{LoggedAccess, View};
@@ -22,14 +22,15 @@ pub(super) const UNSURE: &str = "this node has not caught up with a leader, so i
     may be outdated. It admits only nodes and super users until then";
 
 impl Guard {
-    /// Takes the news of the replica. Returns the generation of the checks that know it.
+    /// Starts using the given users and ACL rules from the log for authorization. Returns the new
+    /// version number of the security state.
     #[doc(hidden)]
     pub fn follow_log(&self, logged: &LoggedAccess) -> u64 {
         let view = Arc::new(View::of(logged, &self.settings));
         let before = self.view.swap(Arc::clone(&view));
         if view.is_switched() != before.is_switched() {
             self.review_files();
-            // It goes on, because the leader may have a newer rule.
+            // Only warn, because the leader may have a newer rule.
             if let Some(Err(fault)) = view.tables().map(|tables| self.check_node_rights(tables)) {
                 tracing::warn!("{fault}");
             }
@@ -61,14 +62,14 @@ impl Guard {
         self.view.load().is_switched()
     }
 
-    /// Whether users or rules matter on this node.
+    /// Returns whether SASL or an authorizer is configured on this node.
     #[doc(hidden)]
     #[must_use]
     pub fn has_users_or_rules(&self) -> bool {
         self.settings.has_login() || self.settings.rules_file.is_some()
     }
 
-    /// Why this node admits only nodes and super users, if it does.
+    /// Returns the reason if this node currently admits only nodes and super users.
     #[doc(hidden)]
     #[must_use]
     pub fn closed_reason(&self) -> Option<&'static str> {
@@ -79,8 +80,10 @@ impl Guard {
         (self.settings.super_users.iter()).any(|user| principal.is(user))
     }
 
-    /// Refuses a connection that must end, or not begin. `since`: if it has logged in, the offset
-    /// since which the log had its user then.
+    /// Returns a connection's permissions, or an error if the connection must be closed.
+    ///
+    /// `since` is the log offset at which the connection's SASL user was created, as recorded at
+    /// login.
     pub(in crate::node) fn admit(
         &self,
         listener: &ListenerSettings,
@@ -110,7 +113,8 @@ impl Guard {
         }
     }
 
-    /// Whether a login no longer counts. With files, it always does.
+    /// Returns whether the user has been deleted since it logged in. Always `false` while users are
+    /// stored in files.
     fn is_removed(&self, principal: &Principal, since: Option<i64>) -> bool {
         let (view, state) = (self.view.load(), self.state.load());
         let name = principal.name.strip_prefix("User:").unwrap_or_default();
@@ -120,7 +124,8 @@ impl Guard {
         tables.since(name) != since && state.local.passwords(tables, name).is_none()
     }
 
-    /// The rights of a client that was admitted earlier, or by another node.
+    /// Returns the current permissions of a client that authenticated earlier, possibly on another
+    /// node.
     pub(in crate::node) fn rights_of_sender(
         &self,
         (principal, host): (&Principal, IpAddr),
@@ -132,7 +137,7 @@ impl Guard {
         }
     }
 
-    /// The rights that the current rules give a user.
+    /// Returns the permissions that the current ACL rules grant to a principal.
     fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
         let (view, state) = (self.view.load(), self.state.load());
         let Some(newest) = &view.newest else {
@@ -159,7 +164,7 @@ impl Guard {
         }
     }
 
-    /// The users that can log in now at a listener of this kind.
+    /// Returns a snapshot of the credentials accepted on listeners of this kind.
     pub(in crate::node) fn passwords(&self, kind: ListenerKind) -> Arc<dyn Passwords> {
         let (view, state) = (self.view.load_full(), self.state());
         match view.is_switched() || view.is_unsure {
@@ -168,7 +173,7 @@ impl Guard {
         }
     }
 
-    /// Whether this is a node or a super user.
+    /// Returns whether `name` is a node or a super user, whose credentials are also kept in files.
     pub(super) fn is_file_user(&self, tables: Tables<'_>, name: &str) -> bool {
         let principal = Principal::user(name);
         let gives_right = |rule: RuleRef<'_>| rule.is_for_nodes() && !rule.is_deny;
@@ -177,7 +182,7 @@ impl Guard {
     }
 }
 
-/// The users at one moment, of a node that does not simply go by its file.
+/// A credential snapshot that combines the users in the log with those in the local file.
 struct Logins {
     view: Arc<View>,
     state: Arc<State>,
@@ -202,7 +207,9 @@ impl Passwords for Logins {
 
     fn decoy(&self, name: &str, hash: Hash) -> Credential {
         match self.view.newest().and_then(|tables| tables.decoy(hash)) {
-            Some(model) => Credential::of_nobody(&model.secret_for(name).0, name, Some(&model)),
+            Some(model) => {
+                Credential::for_unknown_user(&model.secret_for(name).0, name, Some(&model))
+            }
             None => self.state.users().decoy(name, hash),
         }
     }

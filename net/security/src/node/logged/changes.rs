@@ -1,4 +1,8 @@
-//! Turns a request for a change of users or rules into the edits of one record, on the leader.
+//! Plans changes to users and ACL rules on the leader.
+//!
+//! A request is applied to a copy of the tables at the end of the log, which yields the edits of
+//! one record and the response to send once it commits. Invalid entries fail individually, as in
+//! Kafka. The whole request fails if it exceeds a size limit or would lock out a voter.
 
 use super::editor::Editor;
 use super::tables::Tables;
@@ -25,14 +29,15 @@ use quorate_wire::right::{Operation, Resource};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Users or rules that one request may change, as in Kafka.
+/// The maximum number of users or rules that one request may change, as in Kafka.
 const ENTRIES_MAX: usize = 10_000;
 
-/// The edits of one request. A follower takes its record in one turn.
+/// The maximum encoded size of the user and ACL changes made by one request. A follower applies
+/// them all in one event loop iteration.
 const EDIT_BYTES_MAX: usize = 2 << 20;
 
-/// Rules that the filters of one request may look at.
-const LOOKS_MAX: usize = 1_000_000;
+/// The maximum number of rules that the filters of one request may scan.
+const SCANNED_RULES_MAX: usize = 1_000_000;
 
 const NODE_RULE: &str = "CLUSTER_ACTION is the right of nodes, and their files name it too. Only \
     `quorate acl` changes such rules";
@@ -40,7 +45,7 @@ const NODE_RULE: &str = "CLUSTER_ACTION is the right of nodes, and their files n
 const FILE_USER: &str = "this is a node or a super user, whose password the files of the nodes \
     have too. Only `quorate user` changes it";
 
-/// The error for one entry, or for a whole request.
+/// The error code and message for rejecting a request, or a single user or ACL rule in it.
 type Refusal = (ErrorCode, String);
 
 fn because(code: ErrorCode) -> impl Fn(SecurityError) -> Refusal {
@@ -54,7 +59,8 @@ fn invalid(text: &str) -> Refusal {
 fn too_much() -> Refusal {
     let text = format!(
         "one request may change {ENTRIES_MAX} users or rules with {} MiB, and its filters may look \
-         at {LOOKS_MAX} rules. Nothing was changed. Send smaller requests, or name the users",
+         at {SCANNED_RULES_MAX} rules. Nothing was changed. Send smaller requests, or name the \
+         users",
         EDIT_BYTES_MAX >> 20
     );
     (ErrorCode::POLICY_VIOLATION, text)
@@ -64,21 +70,22 @@ fn code_and_text(outcome: Result<(), Refusal>) -> (ErrorCode, Option<String>) {
     outcome.map_or_else(|(code, text)| (code, Some(text)), |()| Default::default())
 }
 
-/// The outcome of a request.
+/// The record and response planned for a change to users or ACL rules.
 #[doc(hidden)]
 pub struct Planned {
-    /// The edits of its record; empty if nothing changes.
+    /// The encoded edits to append, or empty if nothing changes.
     pub edits: Vec<u8>,
-    /// It holds once the log is committed up to that record.
+    /// The response to send once the record is committed.
     pub response: ApiResponse,
 }
 
 impl Guard {
-    /// Plans the change of a request for a log that has these `tables` at its `end`. `now_ms`
-    /// is the time since 1970.
+    /// Computes the log record and the response for a request that changes users or ACL rules.
+    ///
+    /// `tables` holds the users and rules as of the log end offset `end`. `now_ms` is Unix time.
     ///
     /// # Panics
-    /// If the request is no change of users or rules.
+    /// Panics if the request is not a change to users or ACL rules.
     #[doc(hidden)]
     #[must_use]
     pub fn plan(
@@ -101,7 +108,7 @@ impl Guard {
             other => panic!("{} changes no user and no rule", other.api()),
         };
         let planned = planned.and_then(|response| {
-            self.check_nodes_go_on(tables, &editor)?;
+            self.check_voters_keep_permission(tables, &editor)?;
             Ok(response)
         });
         let fits = editor.edits.len() <= EDIT_BYTES_MAX;
@@ -117,8 +124,12 @@ impl Guard {
         }
     }
 
-    /// Refuses edits that take the right of a voter.
-    fn check_nodes_go_on(&self, before: &AccessTables, editor: &Editor) -> Result<(), Refusal> {
+    /// Rejects edits that could revoke a voter's CLUSTER_ACTION permission.
+    fn check_voters_keep_permission(
+        &self,
+        before: &AccessTables,
+        editor: &Editor,
+    ) -> Result<(), Refusal> {
         if editor.demoted.is_empty() {
             return Ok(());
         }
@@ -183,7 +194,8 @@ impl Guard {
         Ok(response.into())
     }
 
-    /// Refuses a rule that is malformed, or would not do what it says.
+    /// Validates a new ACL rule. Rejects a malformed rule, and a misleading one such as a deny rule
+    /// that can never match.
     fn check_rule<'a>(
         &self,
         wire: &'a AclCreation,
@@ -208,7 +220,7 @@ impl Guard {
                  is right, add the rule with `quorate acl add`, and put the name in quotes",
             ));
         }
-        // The checks of a file's rule, with a resource and an operation that they accept.
+        // Reuse the validation of file rules. Files have no group rules, so substitute the cluster.
         let mut stand_in = wire.clone();
         stand_in.host = rule.host.map_or("*".to_owned(), |host| host.to_string());
         if rule.resource == GROUP {
@@ -269,7 +281,9 @@ impl Guard {
         Ok(response.into())
     }
 
-    /// The passwords of a user that the files of some node may have.
+    /// Returns the credentials of user `name` that some node could still have in its users file.
+    ///
+    /// The result is empty unless the user is a node, is a super user, or was imported from a file.
     fn passwords_in_files(&self, tables: Tables<'_>, name: &str) -> Vec<Credential> {
         // An imported user may become a super user later.
         let is_in_files = tables.since(name) == Some(0) || self.is_file_user(tables, name);
@@ -318,13 +332,18 @@ impl Guard {
     }
 }
 
-/// Makes all changes of one user, or none. The passwords `in_files` stop counting there.
+/// Applies all credential changes for one user atomically. Also revokes `in_files`, the user's old
+/// credentials that nodes may still have in their users files.
 fn alter_user(
     editor: &mut Editor,
     changes: &[UserChange],
     in_files: &[Credential],
     end: Offset,
 ) -> Result<(), SecurityError> {
+    assert!(
+        (1..=Hash::ALL.len()).contains(&changes.len()),
+        "a validated user has at least one change, and at most one per mechanism"
+    );
     let (tables, length) = (editor.tables.clone(), editor.edits.len());
     in_files.iter().for_each(|old| editor.retire_password(old));
     let altered = changes.iter().try_for_each(|change| match change {
@@ -341,7 +360,8 @@ fn alter_user(
     altered
 }
 
-/// Each filter is matched against the tables `before` the request, as in Kafka.
+/// Removes the rules that match the request's filters. As in Kafka, each filter sees the tables as
+/// they were `before` the request.
 fn remove_rules<'a>(
     editor: &mut Editor,
     before: Tables<'a>,
@@ -349,7 +369,7 @@ fn remove_rules<'a>(
     is_command: bool,
 ) -> Result<ApiResponse, Refusal> {
     let filters: Vec<Filter<'_>> = request.filters.iter().map(Filter::from).collect();
-    if filters.iter().map(|one| before.cost_of(one)).sum::<usize>() > LOOKS_MAX {
+    if filters.iter().map(|one| before.cost_of(one)).sum::<usize>() > SCANNED_RULES_MAX {
         return Err(too_much());
     }
     let (mut response, mut count) = (DeleteAclsResponse::default(), 0);

@@ -1,8 +1,8 @@
-//! Makes the edits of a record, and keeps the tables within their limits.
+//! Builds the edits of a log record while enforcing the size limits of the access tables.
 
 use super::tables::{
-    ALL_USERS, CHANGED_AT, DECOY, KEPT_CLOSED, LIMITED, RETIRED_PASSWORDS, RETIRED_RULES, Tables,
-    hash_key, resource_row, retired_key, rule_key,
+    ALL_USERS, CHANGED_AT, DECOY, FLAGS, KEPT_CLOSED, LIMITED, LISTS, RETIRED_PASSWORDS,
+    RETIRED_RULES, Tables, hash_key, resource_row, retired_key, rule_key,
 };
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
@@ -17,19 +17,19 @@ use quorate_wire::right::Operation;
 const USERS_MAX: usize = 20_000;
 const RULES_MAX: usize = 200_000;
 
-/// The longest name of a user or a resource, and the longest text of a credential.
+/// The maximum length of a user name, resource name or encoded credential.
 const FIELD_BYTES_MAX: usize = 1024;
 
-/// An entry takes less.
+/// An upper bound on the size of one table entry.
 const ENTRY_BYTES_MAX: usize = 8 * FIELD_BYTES_MAX;
 
-/// The tables, and the edits that have led to them.
+/// A working copy of the log's users and ACL rules that records every edit made to it.
 pub(super) struct Editor {
     pub tables: AccessTables,
     pub edits: Vec<u8>,
-    /// The principals from which they take the right of nodes.
+    /// The principals that may lose CLUSTER_ACTION through these edits.
     pub demoted: Vec<String>,
-    /// A user can have rights without any rule.
+    /// The value of `allow.everyone.if.no.acl.found`.
     pub allows_without_rule: bool,
 }
 
@@ -47,9 +47,9 @@ fn user_name(principal: &str) -> &str {
     principal.strip_prefix("User:").unwrap_or(principal)
 }
 
-/// Refuses files that empty tables have no room for. It takes far less time than their import.
+/// Checks that the users and rules fit into empty tables. This is much cheaper than importing them.
 pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), SecurityError> {
-    /// More than the numbers and lengths of an entry take.
+    /// An upper bound on the encoding overhead of one entry.
     const FIXED_BYTES: usize = 48;
     let (mut count, mut bytes) = (0, 2 * ENTRY_BYTES_MAX);
     for (name, credentials) in users.iter() {
@@ -104,11 +104,13 @@ impl Editor {
     }
 
     pub(super) fn set_fact(&mut self, fact: &[u8], holds: bool) {
+        assert!(FLAGS.contains(&fact), "the row is not a flag");
         self.set(AccessTable::Facts, fact, &[], holds.then_some(&[]));
     }
 
-    /// Changes a fact that is a list.
+    /// Adds `key` to the stored set named `list` if `is_listed` is true, and removes it otherwise.
     fn set_listed(&mut self, list: &[u8], key: &[u8], is_listed: bool) {
+        assert!(LISTS.contains(&list), "the row is not a list");
         if key.len() <= ENTRY_BYTES_MAX && self.read().lists(list, key) != is_listed {
             self.set(AccessTable::Facts, list, key, is_listed.then_some(&[]));
         }
@@ -118,7 +120,8 @@ impl Editor {
         self.set_listed(RETIRED_PASSWORDS, credential.salt(), true);
     }
 
-    /// Outdates the passwords that files got up to this time; those of all users for no name.
+    /// Records that user `name` was changed at `at_ms`. From then on, a password in a users file is
+    /// valid only if it was set after that time. An empty name stands for all users.
     pub(super) fn note_change(&mut self, name: &str, at_ms: i64) {
         if name.len() <= FIELD_BYTES_MAX && self.read().changed_at(name) < Some(at_ms) {
             let time = at_ms.to_be_bytes();
@@ -126,7 +129,8 @@ impl Editor {
         }
     }
 
-    /// A backup may be restored on nodes with other files, whatever their age.
+    /// Clears the recorded times of all password changes, in preparation for a backup. After a
+    /// restore, these times could invalidate older passwords in the new nodes' users files.
     pub(super) fn forget_changes(&mut self) {
         let row = self.tables.row(AccessTable::Facts, CHANGED_AT).cloned();
         for name in row.iter().flat_map(|row| row.keys()) {
@@ -134,7 +138,7 @@ impl Editor {
         }
     }
 
-    fn check_room(&self, what: &str, count: usize, max: usize) -> Result<(), SecurityError> {
+    fn check_capacity(&self, what: &str, count: usize, max: usize) -> Result<(), SecurityError> {
         let limit = match self.tables.bytes() + ENTRY_BYTES_MAX > AccessTables::BYTES_MAX {
             true => format!("{} MiB of users and rules", AccessTables::BYTES_MAX >> 20),
             false if count >= max => format!("{max} {what}"),
@@ -145,19 +149,22 @@ impl Editor {
         )))
     }
 
-    /// `offset`: where the record will stand.
+    /// Sets a user's credential, creating the user if needed. `offset` is the log offset of the
+    /// record being built.
     pub(super) fn set_password(
         &mut self,
         (name, hash): (&str, Hash),
         credential: &Credential,
         offset: i64,
     ) -> Result<(), SecurityError> {
+        // Forwarded requests use a negative creation offset to mean "not logged in".
+        assert!(offset >= 0, "negative log offset {offset}");
         let text = credential.to_string();
         check_length("the name of the user", name)?;
         check_length("the salt with the hashes", &text)?;
         let since = self.read().since(name);
         let others = self.tables.row_count(AccessTable::Users) - usize::from(since.is_some());
-        self.check_room("users", others, USERS_MAX)?;
+        self.check_capacity("users", others, USERS_MAX)?;
         let key = hash_key(hash);
         if self.tables.get(AccessTable::Facts, DECOY, &key).is_none() {
             let decoy = credential.decoy(hash).to_string();
@@ -168,9 +175,12 @@ impl Editor {
         Ok(())
     }
 
-    /// A user that keeps its other password counts as added at `offset`, so that the connections
-    /// of the removed one end.
+    /// Removes a user's credential for one SCRAM mechanism.
+    ///
+    /// If the user still has a credential for another mechanism, the user is treated as recreated
+    /// at `offset`, so that its existing connections are closed.
     pub(super) fn remove_password(&mut self, (name, hash): (&str, Hash), offset: i64) {
+        assert!(offset >= 0, "negative log offset {offset}");
         if !self.read().has_password(name, hash) {
             return;
         }
@@ -198,7 +208,7 @@ impl Editor {
         check_length("the name of the resource", rule.name)?;
         if !self.read().has_rule(rule) {
             let count = self.tables.entry_count(AccessTable::Rules);
-            self.check_room("rules", count, RULES_MAX)?;
+            self.check_capacity("rules", count, RULES_MAX)?;
             self.set_rule(rule, true);
         }
         Ok(())
@@ -210,7 +220,12 @@ impl Editor {
         }
     }
 
-    /// The first rule that lets a principal read a group limits it to the groups of its rules.
+    /// Updates whether the rule's principal is restricted to certain consumer groups, after the
+    /// rule was added or removed.
+    ///
+    /// By default, a principal may use any group that no rule denies. Adding a rule that allows
+    /// READ on a group ends this default: the principal may then use only explicitly allowed
+    /// groups.
     fn note_limit(&mut self, rule: &RuleRef<'_>, is_added: bool) {
         let reads = [Operation::Read, Operation::All].contains(&rule.operation);
         if is_added && rule.resource == GROUP && !rule.is_deny && reads {
@@ -220,8 +235,11 @@ impl Editor {
         }
     }
 
-    /// The limit lasts while the principal has a password or can have any right, so that no removal
-    /// gives it more groups.
+    /// Forgets that a principal is restricted to certain consumer groups, if the principal is no
+    /// longer in use.
+    ///
+    /// A principal is in use while it has a password or could get any permission. Lifting the
+    /// restriction earlier would let the removal of a rule widen access.
     fn forget_limit(&mut self, principal: &str) {
         let has_rules = |name| self.read().rules_of(name).next().is_some();
         let is_in_use = self.allows_without_rule
@@ -234,8 +252,12 @@ impl Editor {
         }
     }
 
+    /// Adds or removes an ACL rule, and updates derived data such as the rule counts. Panics if the
+    /// rule is already in the requested state.
     fn set_rule(&mut self, rule: &RuleRef<'_>, is_added: bool) {
         let (row, key) = (rule.principal.as_bytes(), rule_key(rule));
+        let is_present = self.tables.get(AccessTable::Rules, row, &key).is_some();
+        assert_ne!(is_present, is_added, "a no-op would corrupt the rule count");
         self.set(AccessTable::Rules, row, &key, is_added.then_some(&[]));
         if rule.concerns_nodes() {
             let takes = rule.is_deny == is_added;

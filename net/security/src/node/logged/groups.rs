@@ -8,9 +8,10 @@ use quorate_wire::right::Operation;
 use std::net::IpAddr;
 
 impl Guard {
-    /// The operation that the user may not do to a group of this request, if there is one.
+    /// Checks the user's permission on each consumer group in the request. Returns the denied
+    /// operation, or `None` if all groups are allowed.
     #[inline]
-    pub(in crate::node) fn missing_group_right(
+    pub(in crate::node) fn missing_group_permission(
         &self,
         user: (&Principal, IpAddr),
         request: &ApiRequest,

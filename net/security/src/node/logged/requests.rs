@@ -1,4 +1,5 @@
-//! Responds to questions about the log's users and rules, and lets changes pass to the leader.
+//! Serves queries about the users and ACL rules in the log, and validates changes before they go to
+//! the leader.
 
 use super::admission::UNSURE;
 use super::lists::Listed;
@@ -27,7 +28,7 @@ const NO_NAME: &str = "without an authorizer, a node gives its users only to a c
 
 const BUSY: &str = "too many lists of users or rules wait at this node. Try again later";
 
-/// Whether a request asks for the users or rules that count.
+/// Returns whether the request lists the effective users or ACL rules.
 fn is_list(request: &ApiRequest) -> bool {
     match request {
         ApiRequest::DescribeUserScramCredentials(one) => !one.wants_status && !one.wants_files,
@@ -35,7 +36,7 @@ fn is_list(request: &ApiRequest) -> bool {
     }
 }
 
-/// The response to a request that lists users or rules.
+/// Builds the response to a request that lists users or ACL rules.
 fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
     match request {
         ApiRequest::DescribeAcls(one) => describe(tables.matching(&one.into()).into_iter()),
@@ -48,7 +49,7 @@ fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
     }
 }
 
-/// Has another thread make the response from the tables of `view`.
+/// Schedules `make` on the worker thread. Returns a fallback "busy" response and the pending job.
 fn later(
     (request, version): (&ApiRequest, i16),
     view: Arc<View>,
@@ -60,8 +61,8 @@ fn later(
 }
 
 impl Guard {
-    /// The response to a request about users or rules; `None` for all requests that the service
-    /// takes.
+    /// Responds to a request about users or ACL rules. Returns `None` if the regular request
+    /// handler should process it.
     #[inline]
     pub(in crate::node) fn respond(
         &self,
@@ -93,8 +94,8 @@ impl Guard {
         }
     }
 
-    /// Refuses to list outdated users or rules. After a closed connection, admin clients ask
-    /// another node.
+    /// Rejects a listing while this node's users and ACL rules may be stale. The connection is then
+    /// closed, so admin clients try another node.
     #[inline]
     pub(in crate::node) fn check_may_list(
         &self,
@@ -108,7 +109,8 @@ impl Guard {
         }
     }
 
-    /// `None` for a change that may go to the leader.
+    /// Returns an error response for a forbidden change, or `None` if the change may go to the
+    /// leader.
     fn refuse_change(&self, request: &ApiRequest, sender: &Principal) -> Option<ApiResponse> {
         let refuse = |code, text: &str| with_error(request, 0, code, text);
         match request {
@@ -119,7 +121,8 @@ impl Guard {
                 Some(answer_without_security(request))
             }
             ApiRequest::AlterUserScramCredentials(one)
-                if is_from_command(request) && self.outranks(one, sender) =>
+                if is_from_command(request)
+                    && self.changes_super_user_without_permission(one, sender) =>
             {
                 refuse(
                     ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
@@ -146,8 +149,12 @@ impl Guard {
         is_administrator && removed.any(|user| sender.is(&user.name))
     }
 
-    /// Whether an ordinary user changes a super user.
-    fn outranks(&self, request: &AlterUserScramCredentialsRequest, sender: &Principal) -> bool {
+    /// Returns whether an ordinary user is trying to change a super user.
+    fn changes_super_user_without_permission(
+        &self,
+        request: &AlterUserScramCredentialsRequest,
+        sender: &Principal,
+    ) -> bool {
         let removed = request.deletions.iter().map(|one| &one.name);
         let mut names = removed.chain(request.upsertions.iter().map(|one| &one.name));
         self.settings.rules_file.is_some()

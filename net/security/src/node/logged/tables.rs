@@ -1,11 +1,14 @@
-//! The meaning of the log's tables, and the rights that they give.
+//! The schema of the access tables, and ACL evaluation over them.
+//!
+//! Storage replicates the tables as opaque bytes, addressed by table, row and key. This module
+//! interprets them, and skips entries that it cannot decode.
 //!
 //! | table | row | key | value |
 //! |---|---|---|---|
-//! | users | name | number of the mechanism | 8 bytes [`Tables::since`], the credential as text |
-//! | rules | principal | resource, pattern, deny, operation, length of the host, host, name | |
-//! | resources | the cluster's or a topic's code | | 4 bytes: the number of such rules |
-//! | facts | a name below | | |
+//! | users | name | mechanism code | 8 bytes [`Tables::since`], the credential as text |
+//! | rules | principal | resource, pattern, deny, operation, host length, host, name | |
+//! | resources | resource type (cluster or topic) | | 4 bytes: the number of such rules |
+//! | facts | one of the constants below | depends on the row | depends on the row |
 
 use crate::login::scram::{Credential, Hash};
 use crate::node::change::{CLUSTER, TOPIC};
@@ -17,34 +20,52 @@ use quorate_storage::{AccessRow, AccessTables};
 use quorate_wire::right::{Operation, Resource};
 use std::net::IpAddr;
 
-/// The import is complete, so the tables count.
+/// The name of the flag that is set once users and ACL rules are fully imported into the log and in
+/// effect.
 pub(super) const IN_USE: &[u8] = b"in use";
-/// The log began with a backup that lacked its users and rules.
+/// The flag for a log restored from a backup that omitted users and ACL rules.
 pub(super) const WITHHELD: &[u8] = b"withheld";
-/// The quorum of a backup had an authorizer.
+/// The flag for a backup taken from a quorum with an authorizer.
 pub(super) const GUARDED: &[u8] = b"guarded";
-/// For each mechanism, a credential that no password fits. Unknown users look like it.
+/// The name of the table row that holds one fake credential per SCRAM mechanism. Login challenges
+/// for unknown users are derived from it, so that they look like those for real users.
 pub(super) const DECOY: &[u8] = b"decoy";
 
-/// The salts of passwords that a record has replaced or removed, and that files may still have.
+/// The name of the table row that lists revoked passwords by their salts. A node ignores these
+/// passwords if its users file still has them.
 pub(super) const RETIRED_PASSWORDS: &[u8] = b"retired passwords";
-/// The same for the rules that concern nodes, each as its [`retired_key`].
+/// The name of the table row that lists removed CLUSTER_ACTION rules, keyed by [`retired_key`]. A
+/// node ignores these rules if its ACL file still has them.
 pub(super) const RETIRED_RULES: &[u8] = b"retired rules";
 
-/// When a user that files may have was changed last: 8 bytes, in ms since 1970. The empty name
-/// stands for the switch, which holds for all users.
+/// The name of the table row that maps a user name to the time of the user's last change (8 bytes,
+/// Unix milliseconds).
+///
+/// Only users that may also appear in a users file are tracked. The entry with the empty name
+/// applies to all users, and holds the time at which the files were imported into the log.
 pub(super) const CHANGED_AT: &[u8] = b"changed at";
 
-/// The principals that may use only the groups that their rules allow.
+/// The name of the table row that lists the principals that may use only explicitly allowed
+/// consumer groups.
 pub(super) const LIMITED: &[u8] = b"limited to groups";
 
-/// The resources that stay closed without a rule, each as its [`resource_row`].
+/// The name of the table row that lists the resource types to which
+/// `allow.everyone.if.no.acl.found` no longer applies. This keeps the removal of the last ACL rule
+/// from opening a resource to everyone. The keys come from [`resource_row`].
 pub(super) const KEPT_CLOSED: &[u8] = b"kept closed";
 
-/// A rule for it counts for all users.
+/// The names of the boolean flags stored in [`AccessTable::Facts`]. A flag is set if its row
+/// exists.
+pub(super) const FLAGS: [&[u8]; 3] = [IN_USE, WITHHELD, GUARDED];
+
+/// The names of the sets stored in [`AccessTable::Facts`]. Each set is a row whose keys are the
+/// members.
+pub(super) const LISTS: [&[u8]; 4] = [RETIRED_PASSWORDS, RETIRED_RULES, LIMITED, KEPT_CLOSED];
+
+/// The wildcard principal, which matches all users.
 pub(super) const ALL_USERS: &str = "User:*";
 
-/// Reads tables.
+/// A typed, read-only view of the users and ACL rules stored in the log.
 #[derive(Clone, Copy)]
 pub(super) struct Tables<'a>(pub &'a AccessTables);
 
@@ -94,7 +115,8 @@ fn rule_of<'a>(principal: &'a str, key: &'a [u8]) -> Option<RuleRef<'a>> {
     })
 }
 
-/// The names under which rules count for a principal.
+/// Returns the names that match a principal in ACL rules: the wildcard, its name and any legacy
+/// name.
 pub(super) fn names_of(principal: &Principal) -> impl Iterator<Item = &str> {
     let names = [ALL_USERS, &principal.name].into_iter();
     names.chain(principal.former.as_deref())
@@ -104,7 +126,7 @@ fn rules_in<'a>(principal: &'a str, row: &'a AccessRow) -> impl Iterator<Item = 
     row.keys().filter_map(move |key| rule_of(principal, key))
 }
 
-/// Whether one of these rules allows a node's right, and none denies it.
+/// Returns whether at least one rule allows CLUSTER_ACTION and none denies it.
 pub(super) fn gives_node_right<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> bool {
     let rules = rules.filter(RuleRef::concerns_nodes);
     let denied = rules
@@ -118,12 +140,16 @@ impl<'a> Tables<'a> {
         self.0.row(AccessTable::Facts, fact).is_some()
     }
 
-    /// Whether a fact that is a list has this key.
+    /// Returns whether the stored set named `list` contains `key`.
     pub(super) fn lists(self, list: &[u8], key: &[u8]) -> bool {
         self.0.get(AccessTable::Facts, list, key).is_some()
     }
 
-    /// A password that was set in a file up to this time is outdated.
+    /// Returns the cutoff time for a user's passwords in users files, in Unix milliseconds. A
+    /// password set at or before the cutoff is stale.
+    ///
+    /// The cutoff is the user's last change in the log or the import of the files, whichever is
+    /// later.
     pub(super) fn changed_at(self, name: &str) -> Option<i64> {
         let of = |name: &str| self.0.get(AccessTable::Facts, CHANGED_AT, name.as_bytes());
         let times = [name, ""].map(|name| Some(i64::from_be_bytes(*of(name)?.first_chunk()?)));
@@ -147,14 +173,14 @@ impl<'a> Tables<'a> {
         Credential::parse(str::from_utf8(text).ok()?)
     }
 
-    /// The offset at which the user was added; 0 if it was imported. A user that is removed and
-    /// added again is another one.
+    /// Returns the log offset at which the user was created, or 0 if the user was imported from a
+    /// file. A deleted and recreated user gets a new offset.
     pub(super) fn since(self, name: &str) -> Option<i64> {
         let row = self.0.row(AccessTable::Users, name.as_bytes())?;
         Some(i64::from_be_bytes(*row.values().next()?.first_chunk()?))
     }
 
-    /// Sorted.
+    /// Returns the user names in sorted order.
     pub(super) fn user_names(self) -> impl Iterator<Item = &'a str> {
         let rows = self.0.rows(AccessTable::Users).into_iter();
         rows.filter_map(|(name, _)| str::from_utf8(name).ok())
@@ -176,7 +202,7 @@ impl<'a> Tables<'a> {
         rows.flat_map(|(principal, row)| rules_in(principal, row))
     }
 
-    /// The number of rules that [`Self::matching`] looks at.
+    /// Returns the number of rules that [`Self::matching`] would scan.
     pub(super) fn cost_of(self, filter: &Filter<'_>) -> usize {
         let row = |name: &str| self.0.row(AccessTable::Rules, name.as_bytes());
         match (filter.exact(), filter.principal) {
@@ -195,7 +221,7 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// The rules that count for a client. Those of other users are not looked at.
+    /// Returns the rules that apply to a principal at `host`, without scanning other users' rules.
     pub(super) fn rules_for(
         self,
         principal: &'a Principal,
@@ -205,18 +231,23 @@ impl<'a> Tables<'a> {
         rules.filter(move |rule| rule.is_for_host(host))
     }
 
-    /// Any rule for a topic counts as one that names the log, so a node with another name for it
-    /// does not open it.
+    /// Returns whether any rule exists for this resource type. Topic names are ignored, so that
+    /// renaming the log's topic cannot open it to everyone.
     fn is_named(self, resource: i8) -> bool {
+        assert!(
+            matches!(resource, CLUSTER | TOPIC),
+            "only cluster and topic rules are counted"
+        );
         (self.0.row(AccessTable::Resources, &resource_row(resource))).is_some()
     }
 
-    /// Whether only the removal of a rule keeps this resource closed.
+    /// Returns whether this resource type has no rules left but still denies access by default.
     pub(super) fn is_kept_closed(self, resource: i8) -> bool {
         self.lists(KEPT_CLOSED, &resource_row(resource)) && !self.is_named(resource)
     }
 
-    /// The rights on the resources that no rule names.
+    /// Returns the permissions that `allow.everyone.if.no.acl.found` would grant on resources
+    /// without rules.
     pub(super) fn unnamed(self) -> Rights {
         let of = |code, resource| match self.is_named(code)
             || self.is_kept_closed(code)
@@ -228,13 +259,15 @@ impl<'a> Tables<'a> {
         of(TOPIC, Resource::Topic).or(of(CLUSTER, Resource::Cluster))
     }
 
-    /// The rights that the rules give, as in Kafka: a rule that denies wins.
+    /// Returns the permissions that the rules grant to a principal. As in Kafka, deny overrides
+    /// allow.
     pub(super) fn rights(self, principal: &'a Principal, host: IpAddr, topic: &str) -> Rights {
         let (mut allowed, mut denied) = (Rights::default(), Rights::default());
         for rule in self.rules_for(principal, host) {
             let resource = match rule.resource {
                 CLUSTER => Resource::Cluster,
-                // A leader takes such a deny rule only for the log, which may have a new name now.
+                // The leader accepts deny rules only for the log's topic, which may have been
+                // renamed since.
                 TOPIC if rule.is_deny || rule.covers(TOPIC, topic) => Resource::Topic,
                 _ => continue,
             };
@@ -246,7 +279,10 @@ impl<'a> Tables<'a> {
         allowed.without(denied)
     }
 
-    /// A user that is not [`LIMITED`] may use all groups that no rule denies it.
+    /// Returns whether a principal may perform `operation` on a consumer group.
+    ///
+    /// A matching deny rule always wins. An allow rule is required only for the principals listed
+    /// in [`LIMITED`].
     pub(super) fn allows_group(
         self,
         (principal, host): (&'a Principal, IpAddr),

@@ -1,13 +1,16 @@
-//! The log's tables beside files: they give the same rights, and the newer password counts.
+//! Tests that the access tables grant the same permissions as files, and that the newer password
+//! wins.
 
 use super::editor::Editor;
 use super::local::Local;
+use super::tables::resource_row;
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::Users;
 use crate::node::change::TOPIC;
 use crate::node::principal::Principal;
 use crate::node::rule_ref::{GROUP, RuleRef};
 use crate::node::rules::{Rights, Rules, parse_rules};
+use quorate_format::{AccessEdit, AccessTable};
 use quorate_storage::AccessTables;
 use quorate_wire::right::{Operation, Resource};
 use std::collections::BTreeSet;
@@ -41,6 +44,7 @@ fn rights_are_those_of_a_file_while_rules_come_and_go() {
             editor.add_rule(&RuleRef::from(&rule)).unwrap();
             in_file.insert(rule);
         }
+        editor.read().check_invariants();
         let file = Rules {
             rules: in_file.iter().cloned().collect(),
             super_users: Vec::new(),
@@ -56,7 +60,7 @@ fn rights_are_those_of_a_file_while_rules_come_and_go() {
         };
         // A node refuses a file that names only other topics, since it would leave the log open.
         let is_refused = topics().count() > 0 && !topics().any(|it| it.covers(TOPIC, "log"));
-        for host in ["10.0.0.1", "::1"].map(|host| host.parse().unwrap()) {
+        for host in ["10.0.0.1", "::1", "0.0.0.0"].map(|host| host.parse().unwrap()) {
             let user = Principal::user("a");
             let logged = editor.read().rights(&user, host, "log");
             let logged = logged.or(of_all.unwrap_or(Rights::default()));
@@ -96,8 +100,10 @@ fn removal_of_one_password_ends_the_logins_of_its_user() {
     for hash in Hash::ALL {
         let credential = Credential::of_password(hash, "secret");
         editor.set_password(("ann", hash), &credential, 5).unwrap();
+        editor.read().check_invariants();
     }
     editor.remove_password(("ann", Hash::Sha256), 9);
+    editor.read().check_invariants();
     assert_eq!(editor.read().since("ann"), Some(9));
     assert!(editor.read().credential("ann", Hash::Sha512).is_some());
 }
@@ -122,7 +128,9 @@ fn limit_to_groups_outlasts_the_last_rule_while_the_user_can_have_rights() {
                 .unwrap();
         }
         editor.add_rule(&rule).unwrap();
+        editor.read().check_invariants();
         editor.remove_rule(&rule);
+        editor.read().check_invariants();
         let is_free = editor
             .read()
             .allows_group((&ann, host), "other", Operation::Read);
@@ -143,6 +151,7 @@ fn only_the_removal_of_a_deny_rule_opens_a_resource_again() {
             }
             for rule in &rules {
                 editor.remove_rule(&rule.into());
+                editor.read().check_invariants();
             }
             let is_open = editor.read().unnamed().has(resource, Operation::Describe);
             assert_eq!(is_open, opens, "{effects} on the {name}");
@@ -171,4 +180,19 @@ fn rule_for_a_node_that_the_switch_did_not_import_gives_nothing() {
     editor.note_change("", 100);
     assert!(!local.is_node(&editor.tables, (&gone, host), &at_switch));
     assert!(local.is_node(&editor.tables, (&gone, host), &BTreeSet::new()));
+}
+
+#[test]
+#[should_panic(expected = "wrong rule count")]
+fn missing_rule_count_violates_the_invariants() {
+    let mut editor = Editor::of(&AccessTables::default());
+    let rules = parse_rules("allow READ topic * ann").unwrap();
+    editor.add_rule(&RuleRef::from(&rules[0])).unwrap();
+    editor.apply(AccessEdit::Set {
+        table: AccessTable::Resources,
+        row: &resource_row(TOPIC),
+        key: &[],
+        value: None,
+    });
+    editor.read().check_invariants();
 }

@@ -1,8 +1,9 @@
-//! Locks a node whose file of users or rules is missing. `missing.rs` has the rule.
+//! Enforces the lockout of a node whose users or ACL file is missing. The policy is in
+//! `missing.rs`.
 
-use super::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, Standing};
+use super::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, LockoutStatus};
 use crate::SecurityError;
-use crate::node::guard::{Guard, Seen};
+use crate::node::guard::{Guard, Observations};
 use crate::node::principal::Principal;
 use crate::node::rewrite::replace;
 use crate::node::rules::Rights;
@@ -11,32 +12,33 @@ use quorate_raft::{Instant, NodeId};
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
-/// The remedy for a missing file.
+/// The advice added to the error message about a missing users or ACL file.
 const COPY_HINT: &str = "Restore the file, or run `quorate security copy \
     --config FILE --from HOST:PORT` on this node, with its flags if it runs by `quorate start`. \
     To have no entries, write an empty file. With allow.everyone.if.no.acl.found=true, an empty \
     file of rules gives each user all rights";
 
-/// The remedy for a missing authorizer.
+/// The advice added to error messages about a missing `authorizer.class.name`.
 const SET_HINT: &str = "Set this key and super.users as on the other nodes, and restart this node";
 
 impl Guard {
-    /// Whether this node must not lead, because a file or its authorizer is missing.
+    /// Returns whether this node must not lead because a security file or its authorizer is
+    /// missing.
     #[doc(hidden)]
     #[must_use]
     pub fn is_locked(&self) -> bool {
         self.is_locked.load(Ordering::Acquire)
     }
 
-    /// Why this node serves no client, if it is locked.
+    /// Returns the reason if this node refuses all clients because of a missing file or authorizer.
     #[doc(hidden)]
     #[must_use]
     pub fn lock_reason(&self) -> Option<String> {
         const LOCKED: &str = "So this node serves no client and does not lead";
-        let (files, voter) = match self.standing() {
-            Standing::Open | Standing::Unsure => return None,
-            Standing::Locked(files, voter) => (files, voter),
-            Standing::Unguarded(voter) => {
+        let (files, voter) = match self.lockout_status() {
+            LockoutStatus::Open | LockoutStatus::Unsure => return None,
+            LockoutStatus::Locked(files, voter) => (files, voter),
+            LockoutStatus::Unguarded(voter) => {
                 return Some(format!(
                     "authorizer.class.name is missing, and node {voter} has it. {LOCKED}. \
                      {SET_HINT}"
@@ -65,16 +67,17 @@ impl Guard {
         paths.join(" and ")
     }
 
-    pub(in crate::node) fn standing(&self) -> Standing {
-        self.seen().standing
+    pub(in crate::node) fn lockout_status(&self) -> LockoutStatus {
+        self.seen().lockout_status
     }
 
-    /// The files that this node has ever loaded.
+    /// Returns the security files that this node has ever loaded.
     pub(crate) fn loaded_files(&self) -> FileSet {
         self.seen().missing.loaded
     }
 
-    /// The files in which this node has entries, and whether it has an authorizer, for other nodes.
+    /// Returns the flags that tell peers which security files have entries and whether an
+    /// authorizer is configured.
     #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
         let has_authorizer = self.settings.rules_file.is_some();
@@ -82,9 +85,9 @@ impl Guard {
         filled.unwrap_or_default().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
     }
 
-    /// Refuses while this node lacks users, rules, or the authorizer that other voters have.
+    /// Fails while this node lacks the users, ACL rules or authorizer that other voters have.
     pub(crate) fn check_complete(&self) -> Result<(), SecurityError> {
-        self.check_standing()?;
+        self.check_lockout()?;
         match self.is_locked() || self.seen().missing.has_more_guarded_leader() {
             true => Err(SecurityError::new(format!(
                 "authorizer.class.name is missing, and other voters have it. So this node changes \
@@ -94,11 +97,13 @@ impl Guard {
         }
     }
 
-    fn check_standing(&self) -> Result<(), SecurityError> {
-        let text = match self.standing() {
-            Standing::Open => return Ok(()),
-            Standing::Locked(..) | Standing::Unguarded(_) => self.lock_reason().unwrap_or_default(),
-            Standing::Unsure => format!(
+    fn check_lockout(&self) -> Result<(), SecurityError> {
+        let text = match self.lockout_status() {
+            LockoutStatus::Open => return Ok(()),
+            LockoutStatus::Locked(..) | LockoutStatus::Unguarded(_) => {
+                self.lock_reason().unwrap_or_default()
+            }
+            LockoutStatus::Unsure => format!(
                 "this node lacks {}, and does not know yet what the other voters have. Try again \
                  when the quorum has a leader",
                 self.paths_of(self.state().absent)
@@ -107,19 +112,27 @@ impl Guard {
         Err(SecurityError::new(text))
     }
 
-    /// Refuses a client, unless a missing file can neither give it a right nor fail its login.
-    /// Applications end at a failed login, but try again after a closed connection.
+    /// Checks whether this node may serve clients. Fails if a required security file or the
+    /// authorizer is missing.
+    ///
+    /// The node may not know yet whether a missing file is required. The check then fails only if
+    /// the file's absence could grant extra permissions or reject a valid login. Disconnecting is
+    /// better than rejecting a login, because applications retry after a disconnect but exit on a
+    /// failed login.
     pub(crate) fn check_serving(&self, has_login: bool) -> Result<(), SecurityError> {
         let absent = self.state().absent;
         let would_open = self.settings.allows_without_rule && absent.rules;
         let matters = would_open || (has_login && absent.users);
-        match self.standing() {
-            Standing::Unsure if !matters => Ok(()),
-            _ => self.check_standing(),
+        match self.lockout_status() {
+            LockoutStatus::Unsure if !matters => Ok(()),
+            _ => self.check_lockout(),
         }
     }
 
-    /// The rights that the file of rules gives a user. Rules that were never loaded allow nothing.
+    /// Returns the permissions that the ACL file grants to a principal.
+    ///
+    /// If the node refuses clients over a missing file and has no ACL file loaded, only super users
+    /// get permissions.
     pub(crate) fn rights_by_files(&self, principal: &Principal, host: IpAddr) -> Rights {
         let state = self.state();
         let lacks_rules = self.is_locked() && !state.present().rules;
@@ -130,7 +143,7 @@ impl Guard {
         }
     }
 
-    /// Another node has sent its [`Self::reported_files`]. An older release sends 0.
+    /// Records a peer's [`Self::reported_files`] flags. Older releases send 0, which is ignored.
     #[doc(hidden)]
     pub fn on_files_reported(&self, now: Instant, node: NodeId, bits: i8) {
         let Some(files) = FileSet::from_wire(bits) else {
@@ -142,8 +155,11 @@ impl Guard {
         self.review(&mut seen);
     }
 
-    /// The same from a DescribeCluster. An older release sends only its checksum. If that differs,
-    /// it may have any file.
+    /// Records which security files a peer has, as reported in DescribeCluster. `said` holds the
+    /// peer's [`Self::reported_files`] flags and its checksum of the files.
+    ///
+    /// Older releases send only the checksum. If that differs from this node's checksum, the peer
+    /// is assumed to have both a users file and an ACL file.
     pub(crate) fn on_checksum_reported(&self, now: Instant, node: NodeId, said: (i8, i64)) {
         let guessed = match said {
             (0, checksum) if checksum == 0 || checksum == self.checksum() => FileSet::default(),
@@ -156,8 +172,11 @@ impl Guard {
         self.review(&mut seen);
     }
 
-    /// Call it a few times a second, and when the leader changes. `leader`: the one that this node
-    /// follows, or this node if it leads.
+    /// Re-evaluates whether missing security files or settings keep this node from serving or
+    /// leading, and reports any problem.
+    ///
+    /// Call this several times per second and whenever the leader changes. `leader` may be this
+    /// node.
     #[doc(hidden)]
     pub fn on_tick(&self, now: Instant, leader: Option<NodeId>) {
         let id = self.settings.node_id;
@@ -184,13 +203,16 @@ impl Guard {
         self.problems.report(now, problem);
     }
 
-    /// Takes note of the files of a new state and of a lock, also on the disk. So no command begins
-    /// a new file in the place of one that another voter has.
+    /// Records on disk which security files this node requires, so that the CLI does not recreate a
+    /// lost file from scratch.
+    ///
+    /// A file is required once the node has loaded it, or has refused clients because it was
+    /// missing.
     pub(crate) fn note_files(&self) {
         let state = self.state();
         let mut seen = self.seen();
         let mut loaded = seen.missing.loaded.or(state.present());
-        if let Standing::Locked(files, _) = seen.standing {
+        if let LockoutStatus::Locked(files, _) = seen.lockout_status {
             loaded = loaded.or(files);
         }
         seen.missing.loaded = loaded;
@@ -208,7 +230,8 @@ impl Guard {
         }
     }
 
-    /// A node misses no file once the log has the users and rules.
+    /// Recomputes which security files are missing. None are required once the log holds the users
+    /// and ACL rules.
     pub(in crate::node) fn review_files(&self) {
         let mut seen = self.seen();
         let absent = Some(self.state().absent).filter(|_| !self.is_switched());
@@ -216,12 +239,14 @@ impl Guard {
         self.review(&mut seen);
     }
 
-    pub(in crate::node) fn review(&self, seen: &mut Seen) {
-        let standing = seen.missing.standing(&seen.voters);
-        let is_locked = matches!(standing, Standing::Locked(..) | Standing::Unguarded(_))
-            || (seen.missing).is_less_guarded(self.settings.node_id, &seen.voters);
+    pub(in crate::node) fn review(&self, seen: &mut Observations) {
+        let lockout_status = seen.missing.lockout_status(&seen.voters);
+        let is_locked = matches!(
+            lockout_status,
+            LockoutStatus::Locked(..) | LockoutStatus::Unguarded(_)
+        ) || (seen.missing).is_less_guarded(self.settings.node_id, &seen.voters);
         self.is_locked.store(is_locked, Ordering::Release);
-        if std::mem::replace(&mut seen.standing, standing) != standing {
+        if std::mem::replace(&mut seen.lockout_status, lockout_status) != lockout_status {
             self.raise_generation();
         }
     }

@@ -1,33 +1,35 @@
-//! Decides whether a node may serve although its file of users or rules is missing.
+//! Decides whether a node may serve clients while its users or ACL file is missing.
 //!
-//! A missing file is no empty file. It is harmless only in a first set-up: this node has never
-//! loaded it, and no other voter has entries in it. Otherwise the node is locked. It never fetches
-//! such a file by itself, because the copy of another node could revive a removed user.
+//! A missing file is not treated as empty. It is harmless only during initial setup, when this node
+//! has never loaded it and no other voter has entries in it. Otherwise the node is *locked*: it
+//! serves no clients and does not lead. It never fetches the file automatically, because a peer's
+//! copy could revive a deleted user.
 //!
-//! A node without an authorizer is locked too, if it starts beside a voter with one. Two kinds of
-//! nodes are not, so that a running quorum can turn its rules on and off: one that had met the
-//! quorum before, and one that has had rules itself. They only do not lead while most voters
-//! have an authorizer.
+//! A node without an authorizer is also locked if a voter has one when it starts. Two exceptions
+//! let a running quorum enable or disable ACLs: a node that had already reached the quorum, and one
+//! that has had rules itself. Such nodes merely do not lead while most voters have an authorizer.
 
 use quorate_raft::{Instant, NodeId};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-/// The file in the data directory that lists which of the two files the node needs. It has loaded
-/// them, or was locked without them.
+/// The name of the file in the data directory that lists the node's required security files.
+///
+/// The users file or ACL file is required once the node has loaded it, or has refused clients
+/// because it was missing.
 pub(in crate::node) const LOADED_NAME: &str = "quorate-security";
 
-/// A node that serves waits this long for a file that another voter has just got.
+/// How long a node keeps serving without a security file that another voter has just acquired.
 const GRACE_MS: u64 = 10_000;
 
-/// Reports that are kept. Each is of another node.
+/// The maximum number of peers for which a node remembers which security files they have.
 const REPORTS_MAX: usize = 256;
 
-/// The bit beside those of [`FileSet::to_wire`] by which a node says that it has an authorizer.
+/// The flag, combined with [`FileSet::to_wire`], that says a node has an authorizer.
 pub(in crate::node) const HAS_AUTHORIZER: i8 = 1 << 3;
 
-/// Some of the two files.
+/// A subset of the two security files: the users file and the ACL file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct FileSet {
@@ -59,7 +61,7 @@ impl FileSet {
         }
     }
 
-    /// Bit 0 is always set, because older releases send 0.
+    /// Encodes the set as bit flags. Bit 0 is always set, because older releases send 0.
     #[doc(hidden)]
     pub fn to_wire(self) -> i8 {
         1 | i8::from(self.users) << 1 | i8::from(self.rules) << 2
@@ -72,8 +74,8 @@ impl FileSet {
         })
     }
 
-    /// The files that the node of this data directory has ever loaded. A list that cannot be read
-    /// counts as both.
+    /// Reads from the data directory `dir` which security files the node has ever loaded. If that
+    /// record is unreadable, both the users file and the ACL file count as loaded.
     pub(in crate::node) fn loaded_in(dir: &Path) -> Self {
         let text = match fs::read_to_string(dir.join(LOADED_NAME)) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Self::default(),
@@ -84,50 +86,58 @@ impl FileSet {
         named.find(|set| set.lines() == text).unwrap_or(Self::BOTH)
     }
 
-    /// The text of [`LOADED_NAME`].
+    /// Formats the set as the contents of [`LOADED_NAME`].
     pub(in crate::node) fn lines(self) -> String {
         let line = |is_in: bool, line| if is_in { line } else { "" };
         [line(self.users, "users\n"), line(self.rules, "rules\n")].concat()
     }
 }
 
-/// Whether a node may serve.
+/// Whether missing security files or settings prevent a node from serving clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::node) enum Standing {
-    /// No file is missing, or this is a first set-up.
+pub(in crate::node) enum LockoutStatus {
+    /// The node may serve clients: no security file is missing, or the quorum is being set up for
+    /// the first time.
     #[default]
     Open,
     /// A file is missing, and the other voters have not said yet whether they have it.
     Unsure,
-    /// These files are missing. The voter has them; `None`: this node has loaded them before.
+    /// The node refuses clients because the given security files are missing.
+    ///
+    /// The ID is that of a voter that has the files. It is `None` if the files are required only
+    /// because this node needed them earlier.
     Locked(FileSet, Option<NodeId>),
-    /// This node has no authorizer, and this voter has one.
+    /// The node refuses clients because it has no authorizer, while the voter with the given ID has
+    /// one.
     Unguarded(NodeId),
 }
 
-/// What a node knows of its missing files.
+/// What a node knows about its own and its peers' security files. It decides whether the node must
+/// refuse clients because a file or the authorizer is missing.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Missing {
-    /// Files that the configuration needs, and that are not there.
+    /// The files that the configuration requires but that do not exist.
     pub(in crate::node) absent: FileSet,
     /// Files that this node has ever loaded.
     pub(in crate::node) loaded: FileSet,
-    /// The files with entries that other nodes have, and from when on that counts.
+    /// The non-empty security files that each peer has reported, with the time from which this node
+    /// must have them too.
     reports: BTreeMap<NodeId, (FileSet, Instant)>,
-    /// This node has no authorizer.
+    /// Whether this node has no authorizer configured.
     pub(in crate::node) lacks_authorizer: bool,
     /// The nodes with an authorizer, and whether they had it when this node started.
     authorizers: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
-    /// This node has led since its start.
+    /// Whether this node has been the leader at any time since it started.
     has_led: bool,
-    /// A majority has elected this node, or its leader has reported.
+    /// Whether this node has been elected leader, or has learned which security files its leader
+    /// has.
     has_met_quorum: bool,
     now: Instant,
 }
 
 impl Missing {
-    /// Another node has entries in these files.
+    /// Records which security files of a peer have entries.
     pub(in crate::node) fn on_report(&mut self, now: Instant, node: NodeId, files: FileSet) {
         self.now = self.now.max(now);
         let known = self.reports.get(&node).map(|(files, _)| *files);
@@ -137,7 +147,7 @@ impl Missing {
         }
     }
 
-    /// Another node says whether it has an authorizer.
+    /// Records whether a peer has an authorizer.
     pub(in crate::node) fn on_authorizer(&mut self, node: NodeId, has_one: bool) {
         if !has_one {
             self.authorizers.remove(&node);
@@ -146,15 +156,18 @@ impl Missing {
         }
     }
 
-    /// Whether this node lacks an authorizer, and its leader has one. A follower may not know the
-    /// other followers.
+    /// Returns whether the leader has an authorizer and this node does not. The leader is used for
+    /// comparison because a follower may never hear from other followers.
     pub(in crate::node) fn has_more_guarded_leader(&self) -> bool {
         let is_guarded = |leader| self.authorizers.contains_key(&leader);
         self.lacks_authorizer && self.leader.is_some_and(is_guarded)
     }
 
-    /// Whether this node lacks an authorizer, and a majority of the voters has one. A node that has
-    /// led has met all voters that run, so it fails closed on the others.
+    /// Returns whether this node lacks an authorizer while most voters have one.
+    ///
+    /// A node that has been leader has heard from every running voter. To be safe, it counts the
+    /// voters that it has not heard from as having an authorizer, provided that at least one voter
+    /// is known to have one.
     pub(in crate::node) fn is_less_guarded(&self, own: NodeId, voters: &[NodeId]) -> bool {
         let count = |is: &dyn Fn(&NodeId) -> bool| voters.iter().filter(|id| is(id)).count();
         let guarded = count(&|id| self.authorizers.contains_key(id));
@@ -162,33 +175,33 @@ impl Missing {
         self.lacks_authorizer && guarded > 0 && 2 * (guarded + unknown) > voters.len()
     }
 
-    /// `leader`: the one that this node follows, or `own` if it leads.
+    /// Records the current time and leader. `own` is this node's ID.
     pub(in crate::node) fn on_tick(&mut self, now: Instant, own: NodeId, leader: Option<NodeId>) {
         (self.now, self.leader) = (self.now.max(now), leader.or(self.leader));
         self.has_led |= leader == Some(own);
         self.has_met_quorum |= leader.is_some_and(|id| id == own || self.reports.contains_key(&id));
     }
 
-    pub(in crate::node) fn standing(&self, voters: &[NodeId]) -> Standing {
+    pub(in crate::node) fn lockout_status(&self, voters: &[NodeId]) -> LockoutStatus {
         let counts = |node: &NodeId| voters.contains(node) || self.leader == Some(*node);
         let at_start = self.authorizers.iter().filter(|(_, had_it)| **had_it);
         let guarded = at_start.map(|(node, _)| *node).find(counts);
         if let Some(voter) = guarded.filter(|_| self.lacks_authorizer && !self.loaded.rules) {
-            return Standing::Unguarded(voter);
+            return LockoutStatus::Unguarded(voter);
         }
         for (node, (files, since)) in &self.reports {
             let lacking = self.absent.and(*files);
             if counts(node) && *since <= self.now && !lacking.is_empty() {
-                return Standing::Locked(lacking, Some(*node));
+                return LockoutStatus::Locked(lacking, Some(*node));
             }
         }
         let lost = self.absent.and(self.loaded);
         if !lost.is_empty() {
-            return Standing::Locked(lost, None);
+            return LockoutStatus::Locked(lost, None);
         }
         match self.absent.is_empty() || self.has_met_quorum {
-            true => Standing::Open,
-            false => Standing::Unsure,
+            true => LockoutStatus::Open,
+            false => LockoutStatus::Unsure,
         }
     }
 }
@@ -215,9 +228,12 @@ mod tests {
         let (mut missing, now) = (without_rules(), Instant(5));
         missing.on_tick(now, 1, Some(2));
         missing.on_report(now, 7, FileSet::BOTH);
-        assert_eq!(missing.standing(VOTERS), Standing::Unsure);
+        assert_eq!(missing.lockout_status(VOTERS), LockoutStatus::Unsure);
         missing.on_report(now, 2, FileSet::BOTH);
-        assert_eq!(missing.standing(&[]), Standing::Locked(RULES, Some(2)));
+        assert_eq!(
+            missing.lockout_status(&[]),
+            LockoutStatus::Locked(RULES, Some(2))
+        );
     }
 
     #[test]
@@ -226,9 +242,12 @@ mod tests {
         missing.on_report(now, 2, FileSet::default());
         missing.on_tick(now, 1, Some(2));
         missing.on_report(now, 2, RULES);
-        assert_eq!(missing.standing(VOTERS), Standing::Open);
+        assert_eq!(missing.lockout_status(VOTERS), LockoutStatus::Open);
         missing.on_report(now.plus_ms(GRACE_MS), 2, RULES);
-        assert_eq!(missing.standing(VOTERS), Standing::Locked(RULES, Some(2)));
+        assert_eq!(
+            missing.lockout_status(VOTERS),
+            LockoutStatus::Locked(RULES, Some(2))
+        );
     }
 
     #[test]
@@ -240,11 +259,15 @@ mod tests {
         };
         let mut new = started(FileSet::default());
         new.on_authorizer(2, true);
-        assert_eq!(new.standing(VOTERS), Standing::Unguarded(2));
+        assert_eq!(new.lockout_status(VOTERS), LockoutStatus::Unguarded(2));
         new.on_authorizer(2, false);
         new.on_tick(Instant(5), 1, Some(1));
         new.on_authorizer(2, true);
-        assert_eq!(new.standing(VOTERS), Standing::Open, "rules are turned on");
+        assert_eq!(
+            new.lockout_status(VOTERS),
+            LockoutStatus::Open,
+            "rules are turned on"
+        );
         new.on_report(Instant(5), 2, RULES);
         assert!(new.is_less_guarded(1, VOTERS), "voter 3 may have one");
         new.on_report(Instant(5), 3, FileSet::default());
@@ -254,7 +277,11 @@ mod tests {
 
         let mut former = started(RULES);
         former.on_authorizer(2, true);
-        assert_eq!(former.standing(VOTERS), Standing::Open, "turned off");
+        assert_eq!(
+            former.lockout_status(VOTERS),
+            LockoutStatus::Open,
+            "turned off"
+        );
     }
 
     #[test]

@@ -32,15 +32,15 @@ pub struct Node {
     election: ElectionState,
     running: Option<(Replica, LogWriter<SimDisk>)>,
     pub clock_ahead_ms: i64,
-    /// It neither sends nor hears anything of cleanup, like a node of an older release.
+    /// Whether the node omits cleanup reports from its messages, like an older release.
     pub is_old: bool,
-    /// Its Fetches bring one batch in each step.
+    /// Whether the node fetches only one batch per time step.
     pub is_slow: bool,
-    /// It does not get to its snapshots.
+    /// Whether the node's snapshot creation is suspended.
     pub holds_snapshots: bool,
-    /// Its disk does not get to its trims.
+    /// Whether the node's log trimming is suspended.
     pub holds_trims: bool,
-    /// It reports that it has compacted all, so it holds no tombstone back.
+    /// Whether the node falsely reports full compaction, so that the leader can remove tombstones.
     pub claims_compaction: bool,
     is_damaged: bool,
     held: Vec<Work>,
@@ -83,7 +83,7 @@ fn first_voters() -> LoggedSet {
 }
 
 impl Quorum {
-    /// A quorum with a leader and these settings.
+    /// Starts a quorum, elects a leader and applies the given policy settings.
     pub fn new(settings: &[&str]) -> Self {
         let mut quorum = Self::default();
         (0..3).for_each(|node| quorum.start(node));
@@ -214,11 +214,11 @@ impl Quorum {
 
         let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.outputs);
         written.unwrap();
-        replica.carry_out_with(now, Some(policy));
+        replica.process_outputs_with(now, Some(policy));
         self.pass(STEP_MS);
     }
 
-    /// Commits a record with a value of so many bytes; 0: a tombstone. Returns its offset.
+    /// Commits a record with a value of `bytes` bytes, or a tombstone for 0. Returns its offset.
     pub fn put_at(&mut self, timestamp: i64, key: &str, bytes: usize) -> i64 {
         let (mut builder, value) = (BatchBuilder::produced(), vec![1; bytes]);
         builder.push(NewRecord {
@@ -239,7 +239,7 @@ impl Quorum {
         self.put_at(wall_ms, key, bytes)
     }
 
-    /// What a consumer gets from `from`, or the earliest offset, to the end.
+    /// Reads the log as a consumer, starting at `from` or else at the earliest offset.
     pub fn read(&mut self, from: Option<i64>) -> Vec<Seen> {
         let leader = self.leader();
         let end = self.replica(leader).visible_end().unwrap();
@@ -289,7 +289,7 @@ impl Quorum {
         while (0..3).filter(|node| self.turn(*node)).count() > 0 {}
     }
 
-    /// Whether there was anything to do.
+    /// Runs one iteration on `node` and returns whether it emitted any work.
     fn turn(&mut self, node: usize) -> bool {
         let now = self.now(node);
         let Some((replica, writer)) = &mut self.nodes[node].running else {
@@ -331,6 +331,16 @@ impl Quorum {
             Work::Send(to, id, request) => self.send(node, to.id, id, request),
             Work::Respond(token, response, records) => {
                 self.respond(node, token, response, &records)
+            }
+            Work::Log(command @ LogCommand::Replace { .. }) => {
+                // A held trim reaches the writer first, but has no time to begin.
+                for held in std::mem::take(&mut own.held) {
+                    match held {
+                        Work::Log(trim) => writer.on_command(trim),
+                        other => own.held.push(other),
+                    }
+                }
+                writer.on_command(command);
             }
             Work::Log(command) => writer.on_command(command),
             Work::PersistElection(seq, election) => {

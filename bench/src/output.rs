@@ -1,0 +1,35 @@
+//! Prints benchmark results. Each result is printed as text when it is ready. With `--json`, the
+//! text goes to standard error and one JSON array goes to standard output at the end.
+
+use serde::Serialize;
+use std::error::Error;
+use std::fmt::Display;
+
+/// Prints a line to standard output, or to standard error in JSON mode.
+pub(crate) fn print_line(is_json: bool, words: impl Display) {
+    match is_json {
+        true => eprintln!("{words}"),
+        false => println!("{words}"),
+    }
+}
+
+/// Prints all results as a JSON array if `is_json` is set.
+pub(crate) fn finish<T: Serialize>(is_json: bool, all: &[T]) -> Result<(), Box<dyn Error>> {
+    if is_json {
+        println!("{}", serde_json::to_string(all)?);
+    }
+    Ok(())
+}
+
+/// Spawns a thread that prints the elapsed time every 30 seconds, so that a long step does not look
+/// like a hang.
+pub(crate) fn show_progress() {
+    const EVERY_S: u64 = 30;
+    let command = std::env::args().nth(1).unwrap_or_default();
+    std::thread::spawn(move || {
+        for step in 1.. {
+            std::thread::sleep(std::time::Duration::from_secs(EVERY_S));
+            eprintln!("quorate-bench {command}: running for {} s", step * EVERY_S);
+        }
+    });
+}

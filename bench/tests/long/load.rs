@@ -1,0 +1,75 @@
+//! Smoke tests of the `echo`, `compare`, `settings` and `volumes` benchmarks.
+
+use crate::common::bench;
+
+#[test]
+fn echo_answers_everybody() {
+    let rows = bench(&["echo", "--clients", "1,40", "--seconds", "0.2"]);
+    assert!(rows[0]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
+    assert!(rows[1]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
+}
+
+#[test]
+fn comparison_has_a_row_for_each_cell_and_contestant() {
+    let cells = [
+        "--in-flight",
+        "1,16",
+        "--record-size",
+        "256",
+        "--rate",
+        "20",
+    ];
+    let blocks = ["--peers", "echo", "--seconds", "0.5", "--rounds", "1"];
+    let rows = bench(&[&["compare"], &cells[..], &blocks[..]].concat());
+    let names = rows.as_array().unwrap().iter().map(|row| &row["name"]);
+    let all = ["quorate", "quorate, not pinned", "echo"];
+    let expected = all.into_iter().chain(all).chain(["quorate"]);
+    assert!(names.eq(expected), "{rows}");
+    assert_eq!(rows[6]["loop"], "open");
+    // Check the single-client row, because concurrent commits share their flushes.
+    let ours = &rows[3];
+    assert_eq!(ours["load"], 1.0);
+    assert!(
+        ours["disk_flushes_per_commit"].as_f64().unwrap() > 0.5,
+        "{ours}"
+    );
+}
+
+#[test]
+fn settings_are_compared_with_the_defaults_through_a_delay() {
+    let rows = bench(&[
+        "settings",
+        "--set",
+        "fetch.hw.linger.ms=0",
+        "--delay-ms",
+        "0,5",
+        "--clients",
+        "1",
+        "--seconds",
+        "0.2",
+        "--rounds",
+        "3",
+    ]);
+    let find = |setting: &str, delay_ms: f64| {
+        let mut rows = rows.as_array().unwrap().iter();
+        rows.find(|row| row["setting"] == setting && row["delay_ms"] == delay_ms)
+            .unwrap_or_else(|| panic!("no {setting} with {delay_ms} ms in {rows:?}"))
+    };
+    // The delay applies twice: to the records and to their acknowledgement.
+    assert!(find("defaults", 5.0)["p50_us"].as_f64().unwrap() > 10_000.0);
+    find("defaults", 0.0);
+    find("fetch.hw.linger.ms=0", 5.0);
+    find("defaults, no relay", 0.0);
+}
+
+#[test]
+fn volumes_have_a_delay_between_them_and_their_traffic_is_counted() {
+    let site = ["--volume=.,.,.", "--round-trip-us=10000"];
+    let rows = bench(&[&["volumes", "--loads=lone", "--seconds=1"], &site[..]].concat());
+    for (index, system) in ["floor", "quorate"].into_iter().enumerate() {
+        assert_eq!(rows[index]["system"], system);
+        assert!(rows[index]["p50_us"].as_f64().unwrap() > 10_000.0, "{rows}");
+    }
+    // Each 256-byte record costs a 4 KiB data block and a 4 KiB mark.
+    assert!(rows[1]["traffic"].as_f64().unwrap() >= 32.0, "{rows}");
+}

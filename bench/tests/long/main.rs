@@ -1,0 +1,8 @@
+//! Runs the benchmark commands briefly and checks their results.
+
+mod common;
+mod costs;
+mod failover;
+mod floor;
+mod kubernetes;
+mod load;

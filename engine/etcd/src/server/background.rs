@@ -1,0 +1,179 @@
+//! Background tasks that run for the lifetime of a member, such as leader monitoring, lease expiry
+//! and auto-compaction.
+
+use super::member::{Condition, Member, member_id};
+use super::{memory, registration, renewals, voters};
+use crate::api::messages::Revision;
+use crate::state::store::Command;
+use quorate_engine::Fault;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const TICK: Duration = Duration::from_millis(100);
+/// How long the member may be without a leader before calls that require one fail.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+/// The minimum time that a leader takes to detect the loss of its quorum, with the default
+/// timeouts.
+const MAJORITY_MISSED_AFTER: Duration = Duration::from_millis(1500);
+/// How long a member with a disk fault may lag before it is considered stalled. This is longer than
+/// an election takes.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
+const EXPIRIES_PER_TICK: usize = 2000;
+
+/// How much key history auto-compaction retains.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Retention {
+    Time(Duration),
+    Revisions(i64),
+}
+
+/// Spawns the member's background tasks. Dropping the returned set aborts them.
+pub fn start(member: &Arc<Member>, retention: Option<Retention>) -> JoinSet<()> {
+    let (mut all, [own, leading]) = (JoinSet::new(), [member; 2].map(Arc::clone));
+    all.spawn(async move { registration::maintain(&own).await });
+    all.spawn(async move { voters::reconcile(&leading).await });
+    all.spawn(maintain_auth(Arc::clone(member)));
+    all.spawn(follow_leader(Arc::clone(member)));
+    all.spawn(expire(Arc::clone(member)));
+    all.spawn(super::round_trips::measure(Arc::clone(member)));
+    all.spawn(memory::reclaim(Arc::clone(member)));
+    for member in std::iter::repeat_n(Arc::clone(member), renewals::WORKERS) {
+        all.spawn(async move { renewals::run_worker(&member).await });
+    }
+    retention.map(|retention| all.spawn(compact(Arc::clone(member), retention)));
+    all
+}
+
+/// Periodically removes expired auth tokens, and warns if an unprotected peer port allows bypassing
+/// authentication.
+async fn maintain_auth(member: Arc<Member>) {
+    let mut was_auth_enabled = false;
+    for round in 0_u64.. {
+        sleep(5 * TICK).await;
+        let is_auth_enabled = member.machine.is_auth_enabled();
+        if let Some(url) = member.open_peer_port.as_ref()
+            && is_auth_enabled
+            && !was_auth_enabled
+        {
+            tracing::warn!(
+                "authentication is enabled, but anyone who reaches {url} can read and write all \
+                 keys without it. Use https and --peer-trusted-ca-file"
+            );
+        }
+        was_auth_enabled = is_auth_enabled;
+        if round.is_multiple_of(60) {
+            member.machine.lock().sessions.forget_ended();
+        }
+    }
+}
+
+async fn follow_leader(member: Arc<Member>) {
+    let (mut leaderless, mut current_at, mut epoch) = (Duration::ZERO, Instant::now(), 0);
+    let mut had_majority = false;
+    loop {
+        let status = member.node.status();
+        if status.leader.is_some() {
+            member
+                .leader_changes
+                .fetch_add((status.epoch != epoch).into(), Ordering::Relaxed);
+            epoch = status.epoch;
+        }
+        // Count ticks instead of wall-clock time, because a paused process has had no chance to
+        // find a leader.
+        leaderless = match (status.leader, status.health.fault) {
+            (None, _) => leaderless + TICK,
+            (_, Some(Fault::NoMajority)) if had_majority => MAJORITY_MISSED_AFTER,
+            (_, Some(Fault::NoMajority)) => leaderless + TICK,
+            _ => Duration::ZERO,
+        };
+        had_majority = status.leads && leaderless.is_zero();
+        if status.health.is_current {
+            current_at = Instant::now();
+        }
+        let of_disk = status.health.fault.filter(|fault| fault.is_of_disk());
+        member.condition.send_if_modified(|known| {
+            let now = Condition {
+                is_cut_off: leaderless >= CUT_OFF_AFTER,
+                stuck: of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER),
+                ..*known
+            };
+            std::mem::replace(known, now) != now
+        });
+        sleep(TICK).await;
+    }
+}
+
+/// Periodically expires leases and unlists unresponsive non-voters while this member is the leader.
+async fn expire(member: Arc<Member>) {
+    loop {
+        sleep(TICK).await;
+        if member.node.status().leads
+            && member.catch_up().await.is_ok()
+            && let Some((epoch, due)) = tick(&member)
+        {
+            // On failure, the next tick retries.
+            let _ = member.propose_in(epoch, due).await;
+        }
+    }
+}
+
+fn tick(member: &Member) -> Option<(u32, Command)> {
+    let (voters, state) = (member.node.status().voters, &mut *member.machine.lock());
+    let (deadlines, store) = (state.deadlines.as_mut()?, &state.store);
+    deadlines.tick();
+    let mut others = store
+        .cluster
+        .members
+        .iter()
+        .map(|one| one.id)
+        .filter(|id| voters.iter().all(|voter| member_id(*voter) != *id))
+        .filter(|id| store.roster.wish_of(*id) == 0);
+    let expiries = if store.is_frozen() {
+        0
+    } else {
+        EXPIRIES_PER_TICK
+    };
+    let due = Command {
+        expire: deadlines
+            .ended()
+            .take(expiries)
+            .map(|id| store.leases[&id].clone())
+            .collect(),
+        forget_member: others.find(|id| deadlines.is_silent(*id)).unwrap_or(0),
+        ..Command::default()
+    };
+    (due != Command::default()).then_some((deadlines.epoch, due))
+}
+
+/// Runs auto-compaction. Only the leader compacts, but every member samples its revision over time,
+/// so that a new leader knows the age of revisions.
+async fn compact(member: Arc<Member>, retention: Retention) {
+    // Give lagging watches a grace period, even if few revisions are retained.
+    let (age, kept) = match retention {
+        Retention::Time(age) => (age, 0),
+        Retention::Revisions(kept) => (Duration::from_secs(10), kept),
+    };
+    let mut noted = VecDeque::new();
+    member.cluster.wait().await;
+    loop {
+        let (revision, compacted) = {
+            let keys = &member.machine.lock().store.keys;
+            (keys.revision, keys.compacted)
+        };
+        noted.push_back((Instant::now(), revision - kept));
+        let old = std::iter::from_fn(|| noted.pop_front_if(|(at, _)| at.elapsed() >= age)).last();
+        if let Some((_, revision)) = old
+            && revision > compacted.max(1)
+            && member.node.status().leads
+        {
+            let _ = member
+                .propose(|command| command.compact = Some(Revision { revision }))
+                .await;
+        }
+        sleep((age / 10).clamp(TICK, Duration::from_secs(60))).await;
+    }
+}

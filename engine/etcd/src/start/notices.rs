@@ -1,0 +1,34 @@
+//! Reports a member's readiness or removal in the log, and its readiness to systemd.
+//!
+//! The messages use etcd's wording, because installer scripts wait for these lines.
+
+use crate::server::member::Member;
+use crate::server::members::listed;
+use std::path::Path;
+
+pub fn log_removal(dir: &Path) {
+    tracing::warn!(
+        "the member has been permanently removed from the cluster. To bring it back, empty {} and \
+         run `etcdctl member add`",
+        dir.display()
+    );
+}
+
+pub fn log_removal_by_peer(dir: &Path, address: &str) {
+    tracing::warn!(
+        "the member has been permanently removed from the cluster at {address}. If that member was \
+         given --force-new-cluster by mistake, stop it and start this one again. Otherwise empty \
+         {} and run `etcdctl member add`",
+        dir.display()
+    );
+}
+
+pub fn notify_ready(member: &Member) {
+    let id = format!("{:x}", member.info.id);
+    if listed(member).len() > 1 {
+        tracing::info!("established TCP streaming connection with remote peers");
+    }
+    let urls = member.info.client_urls.join(",");
+    tracing::info!(%id, urls, "ready to serve client requests");
+    let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
+}

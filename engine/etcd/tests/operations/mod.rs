@@ -1,0 +1,7 @@
+//! Tests of overload, full disks, long timeouts and rolling upgrades. The full-disk tests need
+//! root.
+
+mod floods;
+mod full_disk;
+mod handshake;
+mod upgrade;

@@ -1,0 +1,31 @@
+//! Quick tests of real node processes: startup, files, limits, logging and the admin listener.
+//!
+//! `cargo test -p quorate --test quick identity::` runs the tests of one file.
+
+mod admin;
+mod allocations;
+mod client_library;
+mod conditions;
+mod damaged_fetch;
+mod damaged_log;
+mod dashboards;
+mod dev_output;
+mod documentation;
+mod failing_disk;
+mod file_modes;
+mod flush_method;
+mod harness;
+mod identity;
+mod kafka_requests;
+mod key_commands;
+mod key_filters;
+mod logging;
+mod lost_records;
+mod own_files;
+mod pages;
+mod quota;
+mod recovery_point;
+mod refusals;
+mod released;
+mod start;
+mod walkthroughs;

@@ -1,0 +1,17 @@
+//! Real nodes on modelled disks, which count their requests and lose unflushed sectors at a power
+//! cut. These tests need root.
+#![allow(clippy::disallowed_methods)] // deadlines of the harness
+
+mod cuts;
+mod flushes;
+mod moment;
+mod setup;
+mod traffic;
+mod writers;
+
+use crate::harness::Trial;
+
+pub fn all() -> Vec<Trial> {
+    let lists = [cuts::all(), flushes::all(), traffic::all()];
+    lists.into_iter().flatten().collect()
+}

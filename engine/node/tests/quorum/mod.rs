@@ -1,0 +1,106 @@
+//! Tests that run quorums of real processes, and helpers that tolerate an election at any moment.
+//!
+//! `cargo test -p quorate --test long transfer::` runs one file.
+
+mod addresses;
+mod addresses_of_commands;
+mod all_killed;
+mod cluster_id;
+mod compacted;
+mod damaged_snapshots;
+mod damaged_starts;
+mod damaged_voters;
+mod discovery;
+mod duplicate_ids;
+mod embedded;
+mod epoch_ends;
+mod final_errors;
+mod graceful;
+mod group_members;
+mod groups;
+mod guards;
+mod histories;
+mod hostile_bytes;
+mod hostile_connections;
+mod idempotence;
+mod identities;
+mod keys;
+mod killed_recovery;
+mod leader_kill;
+mod librdkafka;
+mod listeners;
+mod logged_access;
+mod moving_voters;
+mod older_releases;
+mod overload;
+mod placements;
+mod poison;
+mod problems;
+mod reassignments;
+mod recovering;
+mod replaced_leader;
+mod restoring;
+mod restoring_twice;
+mod retention;
+mod secured;
+mod short_timeouts;
+mod signals;
+mod silent_leader;
+mod snapshot_space;
+mod soak;
+mod stale_readers;
+mod thin_links;
+mod transfer;
+mod voter_requests;
+
+use crate::common::{RawClient, WAIT_LIMIT, run, wait_for};
+use quorate_raft::Epoch;
+use quorate_testbed::Voters;
+
+/// Transfers leadership to voter `id`, and returns an epoch in which that voter has led.
+fn make_leader(voters: &Voters, id: i32) -> Epoch {
+    wait_for(&format!("voter {id} leads"), || {
+        run(voters.transfer(id), "", WAIT_LIMIT);
+        let leader = voters.try_leader()?;
+        (leader.leader_id == id).then_some(leader.leader_epoch)
+    })
+}
+
+/// Sends `batch` to the current leader until the result is final, as a producer would. Returns the
+/// error code and the offset.
+fn produce_at_leader(voters: &Voters, batch: &[u8]) -> (i16, i64) {
+    wait_for("a leader accepts or rejects the batch", || {
+        let address = voters.address(voters.try_leader()?.leader_id);
+        let response = RawClient::connect(&address).ok()?.produce(batch).ok()?;
+        // NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT and NOT_ENOUGH_REPLICAS.
+        let is_retriable = matches!(response.error, 6 | 7 | 19);
+        (!is_retriable).then_some((response.error, response.offset))
+    })
+}
+
+/// Repeats an idempotent client command that an election may interrupt, and returns its output.
+fn run_until_success(voters: &Voters, arguments: &[&str]) -> String {
+    wait_for(&format!("{arguments:?} succeeds"), || {
+        let finished = run(voters.client(arguments), "", WAIT_LIMIT);
+        eprint!("{}", finished.stderr);
+        finished.status.success().then_some(finished.stdout)
+    })
+}
+
+/// Runs `quorate quorum VERB --id ID` until the quorum has `count` voters.
+///
+/// Only an election may fail the command, and the change can be committed nevertheless.
+fn change_voter(voters: &Voters, verb: &str, id: i32, count: usize) {
+    wait_for(verb, || {
+        let epoch = voters.try_leader()?.leader_epoch;
+        let command = voters.client(&["quorum", verb, "--id", &id.to_string()]);
+        let finished = run(command, "", WAIT_LIMIT);
+        eprint!("{}", finished.stderr);
+        let leader = match finished.status.success() {
+            true => voters.leader(),
+            false => voters.leader_after(epoch),
+        };
+        let leader = leader.expect("the command succeeds, or an election interrupts it");
+        (leader.current_voters.len() == count).then_some(())
+    });
+}

@@ -1,0 +1,153 @@
+//! Detects a hung or partitioned leader long before the fetch timeout.
+//!
+//! A voter asks the leader to respond to each Fetch within [`WAIT_MS`]. If no response arrives, it
+//! starts an early pre-vote (see `early`), which succeeds only if a majority has lost contact. A
+//! new leader may then be elected during the old leader's lease. That is safe only if the old
+//! leader confirms its reads with a majority, as every leader that sends a `Stamp` does.
+//!
+//! The timer has two stages, and the second starts only when the first has fired. So a pause of
+//! this process or of the whole machine is not mistaken for a silent leader.
+
+use crate::identity::stamp::Stamp;
+use crate::raft::{Raft, State};
+use crate::types::Instant;
+
+/// The longest Fetch wait that a voter requests while the failure detector is enabled.
+const WAIT_MS: u16 = 100;
+
+/// The base length of each of the two consecutive waits after which a follower considers its leader
+/// silent. Together they outlast one TCP retransmission, which takes 200 ms.
+const STEP_MS: u64 = 125;
+
+/// The multiple of the longest recent response delay that is added to the failure detector's
+/// timeout.
+const DELAY_FACTOR: u64 = 3;
+
+/// The length of one measurement period. Response delays are remembered for one to two periods.
+const PERIOD_MS: u64 = 30_000;
+
+/// Statistics on how late the leader's recent responses were.
+#[derive(Debug, Default)]
+pub(crate) struct Delays {
+    /// The current and the previous measurement period.
+    periods: [Period; 2],
+    period_end: Instant,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Period {
+    longest_ms: u64,
+    silences: u64,
+}
+
+impl Delays {
+    fn at(&mut self, now: Instant) -> &mut Period {
+        if now >= self.period_end {
+            self.periods = [Period::default(), self.periods[0]];
+            self.period_end = now.plus_ms(PERIOD_MS);
+        }
+        &mut self.periods[0]
+    }
+
+    /// Returns the length of the second of the two waits after which a follower considers its
+    /// leader silent.
+    ///
+    /// The wait grows with the leader's recent response delays. Repeated timeouts lengthen it too,
+    /// because the delay of a leader that gets replaced is never measured.
+    fn second_step_ms(&self) -> u64 {
+        let [present, before] = self.periods;
+        let repeats = (present.silences + before.silences).saturating_sub(1);
+        STEP_MS * (1 + 2 * repeats) + DELAY_FACTOR * present.longest_ms.max(before.longest_ms)
+    }
+}
+
+/// The timer with which a follower detects a silent leader.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SilenceTimer {
+    /// Whether the timer that detects a silent leader is enabled. The leader's last response must
+    /// have been successful, and the leader must be one that checks with a majority before it
+    /// serves reads.
+    pub(crate) is_on: bool,
+    /// Whether the timer has expired since the last contact with the leader.
+    pub(crate) is_silent: bool,
+    since: Option<Instant>,
+    /// Whether the leader returned an error. The time until its next response then includes a retry
+    /// backoff, so it is left out of the response delay statistics.
+    pub(crate) was_refused: bool,
+    is_overdue: bool,
+    pub(crate) deadline: Option<Instant>,
+}
+
+impl Raft {
+    /// Returns how long the leader may hold this replica's Fetch, in ms.
+    pub(crate) fn fetch_wait_ms(&self) -> i32 {
+        match self.delays.is_some() && self.is_voter() {
+            true => self.config.fetch_max_wait_ms.min(WAIT_MS.into()),
+            false => self.config.fetch_max_wait_ms,
+        }
+    }
+
+    /// Resets the failure detector after contact with the leader, and records the observed delay.
+    pub(crate) fn end_silence(&mut self, now: Instant) {
+        if let (State::Follower(follower), Some(delays)) = (&mut self.state, &mut self.delays)
+            && let Some(since) = follower.watch.since
+        {
+            let longest_ms = &mut delays.at(now).longest_ms;
+            if !follower.watch.was_refused {
+                *longest_ms = now.ms_since(since.plus_ms(WAIT_MS.into())).max(*longest_ms);
+            }
+            follower.watch = SilenceTimer {
+                is_on: follower.watch.is_on,
+                ..SilenceTimer::default()
+            };
+        }
+    }
+
+    /// Starts or fires the failure detector's timer, which runs only while a response from the
+    /// leader is expected.
+    pub(crate) fn watch_leader(&mut self, now: Instant) {
+        if self.delays.is_none() || !matches!(self.state, State::Follower(_)) {
+            return;
+        }
+        let is_owed = (self.log.is_flushed() || self.session_deadline().is_some())
+            && self.may_wait()
+            && self.is_voter();
+        let (State::Follower(follower), Some(delays)) = (&mut self.state, &mut self.delays) else {
+            return;
+        };
+        let watch = &mut follower.watch;
+        watch.since = watch.since.or(Some(now)).filter(|_| is_owed);
+        let is_due = watch.deadline.is_some_and(|due| due <= now);
+        if !is_owed || !watch.is_on {
+            watch.deadline = None;
+        } else if is_due && !watch.is_overdue {
+            (watch.is_overdue, watch.deadline) = (true, Some(now.plus_ms(delays.second_step_ms())));
+        } else if is_due || watch.deadline.is_none() {
+            (watch.is_overdue, watch.deadline) =
+                (false, Some(now.plus_ms(u64::from(WAIT_MS) + STEP_MS)));
+            if is_due {
+                delays.at(now).silences += u64::from(!watch.is_silent);
+                watch.is_silent = true;
+                self.on_leader_gone(now);
+            }
+        }
+    }
+
+    pub(crate) fn silence_deadline(&self) -> Option<Instant> {
+        match &self.state {
+            State::Follower(follower) => follower.watch.deadline,
+            _ => None,
+        }
+    }
+
+    /// Enables the failure detector after a successful response. Disables it after an error,
+    /// because the follower then backs off and expects no response.
+    ///
+    /// The detector stays off if the leader is a Kafka node or runs an older release, because such
+    /// a leader may not confirm its reads with a majority.
+    pub(crate) fn expect_responses(&mut self, was_good: bool, stamp: Option<&Stamp>) {
+        if let State::Follower(follower) = &mut self.state {
+            follower.watch.is_on = was_good && stamp.is_some_and(|stamp| !stamp.is_older);
+        }
+    }
+}

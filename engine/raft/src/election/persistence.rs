@@ -1,0 +1,190 @@
+//! Persists the election state, and holds back responses until it is durable.
+//!
+//! The state in memory changes immediately, but no message is sent while the quorum-state file is
+//! behind it. This one rule covers every promise that must survive a crash, such as a granted vote
+//! or an acknowledgement in a new epoch. Only responses are queued. Requests are built when they
+//! can be sent, so a request from an earlier state never exists.
+
+use crate::output::{ElectionSeq, ElectionState, Output, Outputs, RequestToken};
+use alloc::collections::VecDeque;
+
+/// The current election state, its pending writes, and the responses that wait for them.
+#[derive(Debug)]
+pub(crate) struct Election {
+    current: ElectionState,
+    /// The sequence number of the latest write, including one that is about to be requested.
+    requested: ElectionSeq,
+    /// Whether the state changed since the last write was requested. Several changes caused by one
+    /// input, such as a new epoch and a vote, share one write.
+    is_dirty: bool,
+    /// The sequence number of the latest completed write.
+    durable: ElectionSeq,
+    /// Queued responses, each with the write that it waits for. The number of connections bounds
+    /// the queue, because each has a limited number of requests in flight.
+    held: VecDeque<(ElectionSeq, RequestToken, Output)>,
+}
+
+impl Election {
+    pub(crate) fn new(current: ElectionState) -> Self {
+        Self {
+            current,
+            requested: ElectionSeq(0),
+            is_dirty: false,
+            durable: ElectionSeq(0),
+            held: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn current(&self) -> &ElectionState {
+        &self.current
+    }
+
+    /// Returns whether the current election state is on disk.
+    pub(crate) fn is_durable(&self) -> bool {
+        self.durable == self.requested
+    }
+
+    /// Sets the election state, and schedules a write if it changed.
+    ///
+    /// # Panics
+    /// Panics if the epoch decreases, or if the vote changes to another replica within an epoch.
+    pub(crate) fn set(&mut self, next: ElectionState) {
+        let current = &self.current;
+        assert!(next.epoch >= current.epoch, "{current:?} to {next:?}");
+        if next.epoch == current.epoch
+            && let (Some(before), Some(after)) = (current.voted, next.voted)
+        {
+            assert!(before.matches(after), "{current:?} to {next:?}");
+        }
+        if next != *current {
+            self.current = next;
+            self.touch();
+        }
+    }
+
+    /// Schedules a write even if the election state has not changed.
+    pub(crate) fn touch(&mut self) {
+        if !self.is_dirty {
+            self.is_dirty = true;
+            self.requested.0 += 1;
+        }
+    }
+
+    /// Requests the scheduled write, if any, and returns its sequence number. Called once per
+    /// input.
+    pub(crate) fn write(&mut self, out: &mut Outputs) -> Option<ElectionSeq> {
+        let seq = core::mem::take(&mut self.is_dirty).then_some(self.requested)?;
+        let election = self.current;
+        out.push(Output::PersistElection { seq, election });
+        Some(seq)
+    }
+
+    /// Marks write `seq` and all earlier writes as durable.
+    ///
+    /// # Panics
+    /// Panics if the write was never requested.
+    pub(crate) fn on_persisted(&mut self, seq: ElectionSeq) {
+        assert!(
+            seq <= self.requested,
+            "{seq:?} reported, {:?} asked for",
+            self.requested
+        );
+        self.durable = self.durable.max(seq);
+    }
+
+    /// Emits a response, or queues it until the election state is durable.
+    #[inline(always)]
+    pub(crate) fn answer(&mut self, token: RequestToken, output: Output, out: &mut Outputs) {
+        if self.is_durable() {
+            assert!(self.held.is_empty(), "an answer would overtake another");
+            out.push(output);
+        } else {
+            self.held.push_back((self.requested, token, output));
+        }
+    }
+
+    /// Emits the queued responses whose writes have completed.
+    pub(crate) fn release(&mut self, out: &mut Outputs) {
+        while let Some((seq, _, _)) = self.held.front()
+            && *seq <= self.durable
+            && let Some((_, _, output)) = self.held.pop_front()
+        {
+            out.push(output);
+        }
+    }
+
+    pub(crate) fn forget(&mut self, token: RequestToken) {
+        self.held.retain(|(_, held, _)| *held != token);
+    }
+
+    pub(crate) fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{Epoch, ReplicaKey};
+    use alloc::vec::Vec;
+
+    fn voted(epoch: i32, id: i32) -> ElectionState {
+        ElectionState {
+            epoch: Epoch(epoch),
+            leader_id: None,
+            voted: Some(ReplicaKey::of(id)),
+        }
+    }
+
+    #[test]
+    fn answers_wait_for_the_write_that_they_depend_on_and_keep_their_order() {
+        let mut out = Vec::new();
+        let mut election = Election::new(ElectionState::default());
+        election.set(voted(1, 2));
+        election.write(&mut out);
+        election.answer(RequestToken(1), Output::ShutdownComplete, &mut out);
+        election.set(voted(2, 3));
+        election.write(&mut out);
+        election.answer(RequestToken(2), Output::ShutdownComplete, &mut out);
+        election.answer(RequestToken(3), Output::ShutdownComplete, &mut out);
+        assert_eq!(out.len(), 2, "nothing but the two writes");
+
+        election.on_persisted(ElectionSeq(1));
+        election.release(&mut out);
+        assert_eq!(out.len(), 3);
+        assert!(!election.is_durable() && election.is_holding());
+
+        election.forget(RequestToken(2));
+        election.on_persisted(ElectionSeq(2));
+        election.release(&mut out);
+        assert_eq!(out.len(), 4);
+        assert!(election.is_durable() && !election.is_holding());
+    }
+
+    #[test]
+    fn changes_of_one_input_are_one_write_and_no_change_is_none() {
+        let mut out = Vec::new();
+        let mut election = Election::new(voted(1, 2));
+        election.set(voted(1, 2));
+        election.write(&mut out);
+        assert!(out.is_empty() && election.is_durable());
+        election.set(ElectionState {
+            voted: None,
+            ..voted(2, 2)
+        });
+        election.set(voted(2, 3));
+        assert!(!election.is_durable(), "before the write is even asked for");
+        election.write(&mut out);
+        election.write(&mut out);
+        let seq = ElectionSeq(1);
+        let election = voted(2, 3);
+        assert_eq!(out, [Output::PersistElection { seq, election }]);
+    }
+
+    #[test]
+    #[should_panic(expected = "to ElectionState")]
+    fn second_vote_in_an_epoch_is_a_fault_of_ours() {
+        let mut election = Election::new(voted(1, 2));
+        election.set(voted(1, 3));
+    }
+}

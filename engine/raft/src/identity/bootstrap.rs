@@ -1,0 +1,568 @@
+//! Bootstraps a quorum whose voters format their own directories.
+//!
+//! Such a voter cannot distinguish its first start from a lost disk. So it listens for an existing
+//! quorum before it creates one, and never creates one after it has seen one. Its directory is
+//! *unadmitted* until the log defines the voters, or until a leader of static voters accepts it.
+//!
+//! With [`Founding::All`], an unadmitted voter needs the votes of all listed voters, each of which
+//! must be unadmitted and have the same list. The winner logs their directory ids before any client
+//! record, and no leader commits until all of them have stored that record. From then on only those
+//! directories vote, so a wiped voter becomes an observer. A crash in between leaves either a log
+//! that defines the voters, or unadmitted directories that vote again. An unadmitted directory may
+//! also be a copy from before the bootstrap, so its vote counts only in a unanimous election.
+//!
+//! `phase` has the state machine. This module feeds it with events from startup, peer messages and
+//! completed writes, and combines its phase with the log to decide on votes and the first commit.
+
+mod phase;
+
+use crate::identity::Holder;
+use crate::identity::bootstrap::phase::{Event, Phase};
+use crate::identity::gap::Gap;
+use crate::identity::history::StoredHistory;
+use crate::identity::stamp::Stamp;
+use crate::message::VoteRequest;
+use crate::mutant::Mutant;
+use crate::output::Outputs;
+use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
+use crate::replication::quorum::Tally;
+use crate::roles::leader::Leader;
+use crate::types::{DirectoryId, Epoch, Instant, NodeId, Offset, Voter, VoterSet};
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+/// The maximum number of peers whose voter lists are remembered during bootstrap.
+const PEER_LISTS_MAX: usize = 64;
+
+/// The bootstrap rule, which decides when voters with empty logs may create a quorum.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Founding {
+    /// An operator has formatted each voter, so a majority may create the quorum immediately.
+    #[default]
+    Ordered,
+    /// A majority of the voters may create the quorum if they find no existing one.
+    Majority,
+    /// All listed voters must agree to create the quorum, and must find no existing one.
+    All,
+}
+
+/// The reason why a node is blocking the bootstrap of a new quorum.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Awaited {
+    /// The node does not respond.
+    Silent,
+    /// The node is configured with different voters or addresses.
+    OtherList,
+    /// The node is not bootstrapping: it has records, has seen an existing quorum, or uses a
+    /// different bootstrap rule.
+    NotFounding,
+}
+
+/// The bootstrap state of a replica.
+#[derive(Debug)]
+pub(crate) struct Bootstrap {
+    rule: Founding,
+    phase: Phase,
+    /// Whether the node was ever started as a non-voter with this data directory empty, in order to
+    /// join an existing quorum. Constant after startup.
+    is_joiner: bool,
+    /// The hash of the configured quorum name.
+    pub(crate) name: Option<u64>,
+    /// Whether no earlier quorum can have used the voters' addresses. If so, the node need not wait
+    /// for contact from an existing quorum before it creates one.
+    has_new_addresses: bool,
+    /// The checksum of the configured voters; never 0.
+    list: u32,
+    /// The time of each peer's last message, and the voter list checksum that it carried.
+    peer_lists: BTreeMap<NodeId, (Instant, u32)>,
+    /// The data directory id of each voter that has voted for this replica during bootstrap.
+    voted: BTreeMap<NodeId, DirectoryId>,
+}
+
+impl Bootstrap {
+    pub(crate) fn new(rule: Founding, has_new_addresses: bool, listed: &VoterSet) -> Self {
+        Self {
+            rule,
+            has_new_addresses,
+            phase: Phase::load(rule, &StoredHistory::default()),
+            is_joiner: false,
+            name: None,
+            list: checksum(listed),
+            peer_lists: BTreeMap::new(),
+            voted: BTreeMap::new(),
+        }
+    }
+
+    /// Restores the bootstrap state from the marker files.
+    ///
+    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    pub(crate) fn load(&mut self, stored: &StoredHistory) {
+        self.phase = Phase::load(self.rule, stored);
+        self.is_joiner = stored.is_joiner;
+    }
+
+    fn apply(&mut self, event: Event) {
+        self.phase = self.phase.after(event);
+    }
+
+    /// Advances the bootstrap state after the marker files in `written` have become durable.
+    ///
+    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    pub(crate) fn on_written(&mut self, written: &StoredHistory) {
+        if !written.is_newcomer {
+            self.apply(Event::Admitted);
+        }
+    }
+
+    /// Returns whether the node formats its own directory, instead of an operator.
+    pub(crate) fn is_self_formatting(&self) -> bool {
+        self.rule != Founding::Ordered
+    }
+
+    /// Returns whether the data directory needs the marker file which says that no quorum has
+    /// accepted it as a member yet.
+    pub(crate) fn has_unadmitted_marker(&self) -> bool {
+        self.phase.has_unadmitted_marker()
+    }
+
+    /// Returns whether the data directory needs the marker file which says that the node has seen
+    /// an existing quorum.
+    pub(crate) fn has_joined_marker(&self) -> bool {
+        self.phase.has_joined_marker()
+    }
+
+    pub(crate) fn is_joiner(&self) -> bool {
+        self.is_joiner
+    }
+
+    /// Asserts that the bootstrap phase agrees with the configured bootstrap rule and with the
+    /// state on disk, `written`.
+    fn check_invariants(&self, written: &StoredHistory) {
+        let is_preformatted = matches!(self.phase, Phase::Preformatted { .. });
+        assert_ne!(is_preformatted, self.is_self_formatting(), "{self:?}");
+        assert!(self.peer_lists.len() <= PEER_LISTS_MAX, "{self:?}");
+        assert!(!is_preformatted || self.peer_lists.is_empty(), "{self:?}");
+        assert!(
+            self.rule == Founding::All || self.voted.is_empty(),
+            "{self:?}"
+        );
+        // These two markers are never removed.
+        assert!(
+            !written.knows_of_quorum || self.has_joined_marker(),
+            "the existing quorum was forgotten: {self:?}"
+        );
+        assert!(!written.is_joiner || self.is_joiner, "{self:?}");
+        if matches!(self.phase, Phase::Formed | Phase::Member) {
+            assert!(
+                !written.is_newcomer,
+                "the admission is not durable: {self:?}"
+            );
+        }
+    }
+}
+
+/// Returns the FNV-1a hash of the voters' ids and addresses. Host names are case-insensitive.
+fn checksum(listed: &VoterSet) -> u32 {
+    let mut sum = 0x811c_9dc5_u32;
+    for Voter { key, endpoint } in listed.voters() {
+        let host = endpoint.host.bytes().map(|byte| byte.to_ascii_lowercase());
+        let bytes = key.id.to_be_bytes().into_iter().chain(host);
+        for byte in bytes.chain(endpoint.port.to_be_bytes()) {
+            sum = (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        }
+    }
+    sum.max(1)
+}
+
+/// Returns whether a voter has reported that the quorum has committed at least one record. A newly
+/// elected leader may not know this itself.
+fn knows_of_commit(voter: &Progress) -> bool {
+    voter.stamp.is_some_and(|stamp| {
+        stamp.history.id != 0 || stamp.first_batch.is_some_and(|first| first.is_committed)
+    })
+}
+
+impl Raft {
+    /// Asserts that the bootstrap state agrees with the marker files, the role and the log.
+    ///
+    /// Marker files in the data directory record its progress in creating or joining a quorum.
+    pub(crate) fn check_bootstrap_invariants(&self) {
+        self.bootstrap.check_invariants(self.history.written());
+        if matches!(
+            self.state,
+            State::Prospective(_) | State::Candidate(_) | State::Leader(_)
+        ) {
+            assert!(
+                !self.is_unmarked(),
+                "an election began before the bootstrap marker was durable"
+            );
+        }
+        let has_begun = matches!(&self.state, State::Leader(leader) if leader.has_begun);
+        if has_begun && self.gap() == Gap::Settled {
+            assert!(
+                !self.awaits_unanimous_bootstrap(),
+                "the first leader accepts records before it has logged the voters"
+            );
+        }
+    }
+
+    /// Returns whether this node has yet to persist the marker file which says that no quorum has
+    /// accepted its self-formatted data directory.
+    ///
+    /// If the node restarted before that write, the directory would look as if an operator had
+    /// formatted it. So the node starts no election until then.
+    pub(crate) fn is_unmarked(&self) -> bool {
+        self.bootstrap.has_unadmitted_marker()
+            && self.history.is_active()
+            && !self.history.written().is_newcomer
+    }
+
+    /// Returns whether this replica must wait for contact from an existing quorum before it may
+    /// create a new one.
+    ///
+    /// This applies to a node that formats its own data directory, while its log is empty or holds
+    /// only a restored backup.
+    pub(crate) fn listens_first(&self) -> bool {
+        self.bootstrap.is_self_formatting() && self.is_at_origin() && !self.has_voters_in_log()
+    }
+
+    /// Returns whether this node's data directory has yet to be accepted as a member of a quorum.
+    /// In that state the log may already hold a quorum's first records, but not the one that
+    /// defines the voters.
+    pub(crate) fn is_unadmitted(&self) -> bool {
+        self.bootstrap.phase.is_unadmitted() && !self.has_voters_in_log()
+    }
+
+    /// Returns whether this replica is waiting to bootstrap a quorum together with all listed
+    /// voters.
+    pub(crate) fn awaits_unanimous_bootstrap(&self) -> bool {
+        self.is_in_founding() && !self.has_voters_in_log()
+    }
+
+    /// Returns whether this process has taken part in a unanimous bootstrap since it started.
+    /// Returns `false` once it learns that the quorum already existed.
+    ///
+    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_founder(&self) -> bool {
+        self.bootstrap.rule == Founding::All
+            && matches!(
+                self.bootstrap.phase,
+                Phase::Forming | Phase::Listed | Phase::Formed
+            )
+    }
+
+    /// Returns whether this replica is creating a new quorum together with all configured voters,
+    /// and has not yet recorded on disk that this is complete.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_founding(&self) -> bool {
+        self.bootstrap.phase.is_forming() && self.bootstrap.rule == Founding::All
+    }
+
+    /// Initializes the bootstrap state at startup. Call this after the log's stored identity is
+    /// loaded.
+    pub(crate) fn start_bootstrap(&mut self, now: Instant) {
+        assert!(
+            self.committed.is_none() && self.bootstrap.peer_lists.is_empty(),
+            "the bootstrap must start before the first input"
+        );
+        if !self.bootstrap.is_self_formatting() {
+            return;
+        }
+        if !self.is_voter() {
+            self.bootstrap.apply(Event::QuorumSeen);
+        }
+        if self.listens_first() {
+            self.bootstrap.apply(Event::EmptyStart);
+            self.bootstrap.is_joiner |= !self.is_voter();
+            self.state = self.restored_state(now);
+        }
+        self.note_lost_joined_epoch();
+    }
+
+    /// Returns the first election deadline after startup. A bootstrapping voter normally waits for
+    /// a fetch timeout, within which an existing leader would contact it.
+    pub(crate) fn first_election_deadline(&mut self, now: Instant) -> Instant {
+        if !self.listens_first() {
+            return self.random_election_deadline(now);
+        }
+        if self.bootstrap.has_new_addresses && self.other_voters().all(|id| id > self.local_id()) {
+            return now;
+        }
+        let jitter_ms = self.rng.below(self.config.election_timeout_ms / 4 + 1);
+        now.plus_ms(self.config.fetch_timeout_ms + jitter_ms)
+    }
+
+    /// Returns the voter list checksum to send to peers, or 0 unless this replica is waiting for a
+    /// unanimous bootstrap.
+    ///
+    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    pub(crate) fn bootstrap_list(&self) -> u32 {
+        match self.awaits_unanimous_bootstrap() {
+            true => self.bootstrap.list,
+            false => 0,
+        }
+    }
+
+    /// Updates the bootstrap state from a message of peer `id`, which may reveal an existing
+    /// quorum.
+    ///
+    /// A voter that was restored from a backup only considers a quorum restored from the same
+    /// backup. Surviving nodes of the original quorum must not block the restore.
+    #[inline]
+    pub(crate) fn on_peer_stamp(&mut self, now: Instant, id: NodeId, stamp: Option<Stamp>) {
+        let may_bootstrap = self.listens_first() || self.awaits_unanimous_bootstrap();
+        if !may_bootstrap || matches!(self.state, State::Leader(_)) {
+            return;
+        }
+        let Stamp {
+            history,
+            founding_list,
+            ..
+        } = stamp.unwrap_or_default();
+        let is_from_quorum = match self.history().origin {
+            0 => history.is_known(),
+            own => history.origin == own && history.id != 0,
+        };
+        if is_from_quorum {
+            self.bootstrap.apply(Event::QuorumSeen);
+        }
+        let peer_lists = &mut self.bootstrap.peer_lists;
+        if id >= 0 && (peer_lists.len() < PEER_LISTS_MAX || peer_lists.contains_key(&id)) {
+            peer_lists.insert(id, (now, founding_list));
+        }
+    }
+
+    /// Returns whether this replica knows that the quorum already existed when the local data
+    /// directory was created.
+    pub(crate) fn knows_of_quorum(&self) -> bool {
+        self.bootstrap.phase.knows_of_quorum()
+    }
+
+    /// Returns whether this replica must wait for the leader of an existing quorum instead of
+    /// starting elections. A node configured as the only voter waits until it has fetched the real
+    /// voter set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_existing_quorum(&self) -> bool {
+        let is_alone = self.is_only_voter() && !self.has_voters_in_log();
+        self.knows_of_quorum() && (self.listens_first() || self.is_unadmitted() || is_alone)
+            || self.is_behind_restored_quorum()
+    }
+
+    /// Returns the nodes that are blocking a unanimous bootstrap, ordered by id.
+    ///
+    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaited_voters(&self, now: Instant) -> Vec<(NodeId, Awaited)> {
+        if !self.awaits_unanimous_bootstrap() {
+            let awaited = self.voters_without_bootstrap_record(now);
+            return awaited.map(|id| (id, Awaited::Silent)).collect();
+        }
+        let mut awaited: BTreeMap<_, _> =
+            (self.other_voters().map(|id| (id, Awaited::Silent))).collect();
+        let recent_ms = self.config.fetch_timeout_ms + 2 * self.config.election_timeout_ms;
+        for (id, (at, list)) in &self.bootstrap.peer_lists {
+            match *list {
+                _ if now.ms_since(*at) >= recent_ms => {}
+                0 => {
+                    _ = awaited
+                        .entry(*id)
+                        .and_modify(|why| *why = Awaited::NotFounding)
+                }
+                list if list == self.bootstrap.list => _ = awaited.remove(id),
+                _ => _ = awaited.insert(*id, Awaited::OtherList),
+            }
+        }
+        awaited.into_iter().collect()
+    }
+
+    /// Returns whether a peer is trying to bootstrap with a different voter list, which means that
+    /// one of the lists is wrong.
+    pub(crate) fn has_conflicting_list(&self, now: Instant) -> bool {
+        let mut awaited = self.awaited_voters(now).into_iter();
+        awaited.any(|(_, why)| why == Awaited::OtherList)
+    }
+
+    /// Creates the vote tally for a new election.
+    ///
+    /// If all configured voters must agree to create the quorum, the election that creates it
+    /// requires all votes. A majority is still enough for the preliminary election after a restore,
+    /// which only chooses the offset at which the log continues.
+    pub(crate) fn new_tally(&self) -> Tally {
+        let tally = Tally::new(self.voters(), self.local_id());
+        // The election that chooses the offset gap creates no quorum, and must succeed without a
+        // voter whose clock is wrong.
+        let needs_all = self.awaits_unanimous_bootstrap() && self.gap() == Gap::Settled;
+        match needs_all && !self.is_mutant(Mutant::MajorityFounds) {
+            true => tally.unanimous(),
+            false => tally,
+        }
+    }
+
+    /// Returns whether the bootstrap rules allow a vote for the sender of `request`.
+    pub(crate) fn bootstrap_allows_vote(
+        &self,
+        now: Instant,
+        request: &VoteRequest,
+        stamp: Option<&Stamp>,
+    ) -> bool {
+        let candidate = stamp.copied().unwrap_or_default();
+        if candidate.founding_list != 0 {
+            return candidate.founding_list == self.bootstrap_list()
+                && !self.has_conflicting_list(now);
+        }
+        let has_records = request.last.epoch > candidate.landmarks.origin_epoch.unwrap_or(Epoch(0));
+        let joins = !self.is_voter() || self.bootstrap.is_joiner;
+        let joins = joins && !self.is_mutant(Mutant::JoinerVotes);
+        let is_careful = self.bootstrap.rule == Founding::All || joins;
+        if self.is_unadmitted() && is_careful {
+            // Only a log proves that this directory is the voter's. The exception is a pair of
+            // static voters: each has all committed records, so a wiped voter's vote cannot lose
+            // any.
+            let is_named = request
+                .voter
+                .is_some_and(|key| key.directory_id.is_defined());
+            // The first commit waits for all initial voters. So one that lacks the voters record
+            // although the quorum exists may be a copy from before the bootstrap.
+            let may_be_copy = self.bootstrap.rule == Founding::All && self.knows_of_quorum();
+            return match candidate.names_voters {
+                true => is_named && !may_be_copy,
+                false => has_records && self.voters().len() == 2,
+            };
+        }
+        has_records || !self.awaits_existing_quorum()
+    }
+
+    /// Applies the bootstrap rules to a vote granted by `from`, and returns whether it counts. The
+    /// candidate must check this, because older releases grant votes without these rules.
+    pub(crate) fn accept_bootstrap_vote(&mut self, from: NodeId, stamp: Option<&Stamp>) -> bool {
+        let list = stamp.map_or(0, |stamp| stamp.founding_list);
+        if list != 0 && self.has_voters_in_log() {
+            match &mut self.state {
+                State::Prospective(state) => state.tally.doubt(from),
+                State::Candidate(state) => state.tally.doubt(from),
+                _ => unreachable!("a vote without a request"),
+            }
+        }
+        if self.bootstrap.rule != Founding::All || !self.is_unadmitted() {
+            return true;
+        }
+        let voter = self.process_behind(from).map(|process| process.replica);
+        let agrees = list != 0 && list == self.bootstrap_list();
+        let Some(voter) = voter.filter(|voter| agrees && voter.id == from) else {
+            return false;
+        };
+        self.bootstrap.voted.insert(from, voter.directory_id);
+        true
+    }
+
+    /// Appends the initial voter set, with directory ids, if this leader was elected in a unanimous
+    /// bootstrap.
+    ///
+    /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
+    pub(crate) fn maybe_write_bootstrap_voters(&mut self, now: Instant, out: &mut Outputs) {
+        if !self.awaits_unanimous_bootstrap() {
+            return;
+        }
+        assert!(
+            self.election.is_durable(),
+            "the first leader is not durable"
+        );
+        assert_eq!(self.gap(), Gap::Settled, "the offset gap must come first");
+        let local = self.config.local;
+        self.bootstrap.voted.insert(local.id, local.directory_id);
+        let mut voters = self.voters().voters().to_vec();
+        voters.retain(|voter| self.bootstrap.voted.contains_key(&voter.key.id));
+        assert!(
+            voters.len() == self.voters().len() || self.is_mutant(Mutant::MajorityFounds),
+            "a founder without all votes"
+        );
+        let State::Leader(leader) = &mut self.state else {
+            unreachable!("only a leader writes the voters");
+        };
+        for Voter { key, .. } in &mut voters {
+            key.directory_id = self.bootstrap.voted[&key.id];
+            if *key != local {
+                leader.voters.insert(key.id, Progress::new(*key));
+            }
+        }
+        self.append_voters(now, self.located(voters), None, &[], out);
+    }
+
+    /// Returns the leader state and the offset of the record that lists the initial voters. Returns
+    /// `None` unless this replica leads a quorum that it helped to create and that has not
+    /// committed that record yet.
+    fn uncommitted_bootstrap(&self) -> Option<(&Leader, Offset)> {
+        match &self.state {
+            State::Leader(leader) if leader.high_watermark.is_none() && self.is_founder() => {
+                let is_open = self.stays_unadmitted(self.committed.unwrap_or_default())
+                    && !leader.voters.values().any(knows_of_commit);
+                let record = self.voters_record().filter(|_| is_open);
+                record.map(|record| (leader, record.offset))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns whether the first commit must wait because an initial voter, possibly the leader,
+    /// has not flushed the voters record.
+    pub(crate) fn awaits_bootstrap_flush(&self, now: Instant) -> bool {
+        self.uncommitted_bootstrap().is_some_and(|(_, record)| {
+            self.log.flushed() <= record
+                || self.voters_without_bootstrap_record(now).next().is_some()
+        })
+    }
+
+    /// Returns the voters that have not flushed the record that lists a new quorum's initial
+    /// voters. Until they do, they could still help to create a second quorum.
+    ///
+    /// A voter that was wiped after voting and now fetches as an observer is excluded.
+    pub(crate) fn voters_without_bootstrap_record(
+        &self,
+        now: Instant,
+    ) -> impl Iterator<Item = NodeId> {
+        let first = self.uncommitted_bootstrap();
+        first.into_iter().flat_map(move |(leader, record)| {
+            let observes = move |id| leader.observers.active(now).any(|one| one.key.id == id);
+            let voters = leader.voters.values();
+            let behind = voters.filter(move |voter| voter.end <= Some(record));
+            behind
+                .map(|voter| voter.key.id)
+                .filter(move |id| !observes(*id))
+        })
+    }
+
+    /// Checks whether the leader lists this directory as a voter. With static voters, this is how a
+    /// directory joins an existing quorum.
+    pub(crate) fn on_holders_named(&mut self, holders: &[Holder], stamp: Option<&Stamp>) {
+        let local = self.config.local;
+        let is_own = |one: &Holder| (one.id, one.directory_id) == (local.id, local.directory_id);
+        let has_fixed_voters = !stamp.is_some_and(|stamp| stamp.names_voters);
+        if has_fixed_voters && holders.iter().any(is_own) {
+            self.bootstrap.apply(Event::Accepted);
+        }
+    }
+
+    /// Returns whether this node's data directory will still be waiting to be accepted as a member
+    /// of a quorum after the records before `end` are committed.
+    pub(crate) fn stays_unadmitted(&self, end: Offset) -> bool {
+        if !self.bootstrap.has_unadmitted_marker() {
+            return false;
+        }
+        let has_formed_quorum = self.bootstrap.rule == Founding::Majority
+            && self.bootstrap.phase.is_forming()
+            && !self.listens_first()
+            && end > self.log.start();
+        !has_formed_quorum && self.voters.record_before(end).is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests;

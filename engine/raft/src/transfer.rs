@@ -1,0 +1,511 @@
+//! Leadership transfer: a leader resigns in favour of a chosen successor.
+//!
+//! A transfer starts on an operator's request, because another voter has a higher priority
+//! (`quorum.leader.priorities`), because the leader is being removed, or because its disk or state
+//! machine is doing worse than the others'. It has three steps:
+//!
+//! 1. The leader waits for a Fetch which shows that the successor is alive and has all committed
+//!    records. Appends continue, so clients never wait for a dead successor.
+//! 2. The leader pauses appends until its whole log is committed and flushed by the successor.
+//! 3. The leader resigns and names the successor first. Having the longest log, the successor wins
+//!    immediately, and no appended record is lost.
+//!
+//! If this takes longer than the election timeout, the transfer is aborted. The voting rules do not
+//! depend on transfers, so safety is unaffected.
+
+pub(crate) mod eligibility;
+pub(crate) mod full_disk;
+pub(crate) mod slow_disk;
+pub(crate) mod trouble;
+
+use crate::error_code::ErrorCode;
+use crate::message::{EndQuorumEpochRequest, Response};
+use crate::mutant::Mutant;
+use crate::output::{Output, Outputs, RequestToken};
+use crate::raft::{Raft, State};
+use crate::replication::progress::Progress;
+use crate::roles::leader::Leader;
+use crate::transfer::slow_disk::{FlushLag, SlowDisk};
+use crate::transfer::trouble::Severity;
+use crate::types::{Instant, NodeId, Offset, ReplicaKey};
+use alloc::vec::Vec;
+
+/// The settings for automatic leadership transfer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HandOver {
+    /// The leader priority of each voter (`quorum.leader.priorities`). Higher values are preferred,
+    /// and unlisted voters have priority 0.
+    pub priorities: Vec<(NodeId, u32)>,
+    /// The minimum time for which a leader serves before it transfers leadership because of
+    /// priorities or a slow disk (`quorum.leader.term.min.ms`). A leader whose disk has stalled
+    /// completely does not wait for this time.
+    pub term_min_ms: u64,
+    /// The thresholds at which the leader's disk counts as too slow.
+    pub slow_disk: SlowDisk,
+}
+
+impl Default for HandOver {
+    fn default() -> Self {
+        Self {
+            priorities: Vec::new(),
+            term_min_ms: 60_000,
+            slow_disk: SlowDisk::default(),
+        }
+    }
+}
+
+impl HandOver {
+    fn priority(&self, id: NodeId) -> u32 {
+        let mut named = self.priorities.iter();
+        named.find(|(voter, _)| *voter == id).map_or(0, |(_, p)| *p)
+    }
+}
+
+/// The reason for a leadership transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Operator,
+    Priority,
+    SlowDisk,
+    FullDisk,
+    DamagedLog,
+    Removal,
+    SlowState,
+}
+
+impl Cause {
+    /// Returns whether the cause is a full disk or a damaged log, from which the leader may
+    /// recover.
+    pub(crate) fn is_trouble(self) -> bool {
+        matches!(self, Self::FullDisk | Self::DamagedLog)
+    }
+
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            Self::Operator => "an operator chose another leader",
+            Self::Priority => "another voter is preferred",
+            Self::SlowDisk => "the disks of the others are faster",
+            Self::FullDisk => "the disk is full",
+            Self::DamagedLog => "records of the log cannot be read here",
+            Self::Removal => "this voter is to be removed",
+            Self::SlowState => "the state machine of this node does not keep up",
+        }
+    }
+}
+
+/// A leadership transfer in progress.
+#[derive(Clone, Debug)]
+pub(crate) struct Transfer {
+    pub(crate) successor: NodeId,
+    pub(crate) cause: Cause,
+    /// The time at which the transfer is aborted.
+    deadline: Instant,
+    /// The operator's request that waits for the outcome of the transfer, if any.
+    requester: Option<RequestToken>,
+    /// Whether the successor has fetched all committed records. Appends are paused from then on.
+    is_caught_up: bool,
+}
+
+impl Transfer {
+    /// Records that the successor has flushed its log up to `end`.
+    fn on_fetch(&mut self, end: Offset, high_watermark: Option<Offset>) {
+        self.is_caught_up |= high_watermark.is_some_and(|committed| end >= committed);
+    }
+}
+
+/// A leader's current leadership transfer, and the timers and measurements that can start one.
+#[derive(Clone, Debug)]
+pub(crate) struct Transfers {
+    /// The next time to attempt a leadership transfer because of a disk problem.
+    trouble_deadline: Option<Instant>,
+    /// Whether a leadership transfer was already attempted for the current disk problem.
+    has_tried_transfer: bool,
+    /// The leadership transfer in progress, if any.
+    active: Option<Transfer>,
+    /// The next time to look for a voter with a higher priority, or `None` if none is configured.
+    review_deadline: Option<Instant>,
+    /// The lag of the leader's flushes behind the majority.
+    flush_lag: FlushLag,
+    /// The time from which late flushes count towards a leadership transfer.
+    flush_lag_from: Instant,
+}
+
+impl Transfers {
+    /// Returns the leadership transfer in progress, if any.
+    pub(crate) fn active(&self) -> Option<&Transfer> {
+        self.active.as_ref()
+    }
+
+    /// Removes the transfer in progress. The caller must respond to its requester.
+    pub(crate) fn take_active(&mut self) -> Option<Transfer> {
+        self.active.take()
+    }
+
+    /// Returns the deadlines for a disk problem, the transfer in progress and the priority check.
+    pub(crate) fn deadlines(&self) -> [Option<Instant>; 3] {
+        let transfer = self.active().map(|transfer| transfer.deadline);
+        [self.trouble_deadline, transfer, self.review_deadline]
+    }
+
+    /// Reports an append at `offset` to the slow disk detection.
+    pub(crate) fn on_append(&mut self, now: Instant, offset: Offset) {
+        self.flush_lag.on_append(now, offset);
+    }
+
+    /// Reports a commit up to `end`, and the leader's flushed offset, to the slow disk detection.
+    pub(crate) fn on_commit(&mut self, now: Instant, end: Offset, flushed: Offset) {
+        self.flush_lag.on_commit(now, end, flushed);
+    }
+}
+
+impl Leader {
+    /// Returns whether appends are paused for a leadership transfer.
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.transfers
+            .active()
+            .is_some_and(|transfer| transfer.is_caught_up)
+    }
+
+    /// Advances the leadership transfer when its successor fetches.
+    ///
+    /// The transfer does not advance if the successor may not lead, or if an operator chose a
+    /// successor whose disk problems are worse than the leader's (`own`).
+    pub(crate) fn advance_transfer(&mut self, voter: NodeId, end: Offset, own: Severity) {
+        if let Some(transfer) = &mut self.transfers.active
+            && transfer.successor == voter
+            && let Some(voter) = self.voters.get(&voter)
+            && !voter.is_locked()
+            && (transfer.cause != Cause::Operator || voter.trouble.severity() <= own)
+        {
+            transfer.on_fetch(end, self.high_watermark);
+        }
+    }
+
+    /// Returns whether the leadership transfer can complete: the whole log is committed, and the
+    /// successor has flushed it.
+    pub(crate) fn is_transfer_finished(&self, log_end: Offset) -> bool {
+        let end_of = |id: NodeId| self.voters.get(&id).and_then(|voter| voter.end);
+        self.transfers.active().is_some_and(|transfer| {
+            transfer.is_caught_up
+                && end_of(transfer.successor) == Some(log_end)
+                && self.high_watermark == Some(log_end)
+        })
+    }
+}
+
+impl Raft {
+    /// Creates the leadership transfer state of a newly elected leader.
+    pub(crate) fn new_transfers(&mut self, now: Instant, has_peers: bool) -> Transfers {
+        Transfers {
+            trouble_deadline: self.trouble_deadline(now).filter(|_| has_peers),
+            has_tried_transfer: false,
+            active: None,
+            review_deadline: self.first_review(now),
+            flush_lag: FlushLag::new(),
+            flush_lag_from: now.plus_ms(self.config.hand_over.term_min_ms),
+        }
+    }
+
+    /// Returns whether appends are briefly paused until a leadership transfer completes or is
+    /// aborted.
+    #[must_use]
+    pub fn is_handing_over(&self) -> bool {
+        matches!(&self.state, State::Leader(leader) if leader.is_handing_over())
+    }
+
+    /// Handles an operator's request to transfer leadership to the first preferred candidate.
+    ///
+    /// The request is an EndQuorumEpoch that names this leader and its epoch, which no other voter
+    /// would send. The response follows when the leader resigns or the transfer is aborted.
+    pub(crate) fn on_transfer_request(
+        &mut self,
+        now: Instant,
+        token: RequestToken,
+        request: &EndQuorumEpochRequest,
+        out: &mut Outputs,
+    ) {
+        let named = request.preferred_candidates.first().map(|key| key.id);
+        match named {
+            Some(id) if self.other_voters().any(|voter| voter == id) => {
+                self.begin_transfer(now, id, Cause::Operator, Some(token), out);
+            }
+            Some(id) if id == self.local_id() => self.respond_to_end(token, None, out),
+            _ => self.respond_to_end(token, Some(ErrorCode::INVALID_VOTER_KEY), out),
+        }
+    }
+
+    /// Starts a leadership transfer because this leader's state machine lags far behind that of
+    /// `successor`. A transfer already in progress takes precedence.
+    #[doc(hidden)]
+    pub fn hand_over_for_state(&mut self, now: Instant, successor: NodeId, out: &mut Outputs) {
+        if matches!(&self.state, State::Leader(leader) if leader.transfers.active.is_none())
+            && self.other_voters().any(|voter| voter == successor)
+        {
+            self.begin_transfer(now, successor, Cause::SlowState, None, out);
+        }
+        self.settle(now, out);
+    }
+
+    /// Starts a leadership transfer, aborting any transfer in progress.
+    pub(crate) fn begin_transfer(
+        &mut self,
+        now: Instant,
+        successor: NodeId,
+        cause: Cause,
+        requester: Option<RequestToken>,
+        out: &mut Outputs,
+    ) {
+        self.abort_transfer(out);
+        let deadline = now.plus_ms(self.config.election_timeout_ms);
+        if let State::Leader(leader) = &mut self.state {
+            leader.transfers.active = Some(Transfer {
+                successor,
+                cause,
+                deadline,
+                requester,
+                is_caught_up: false,
+            });
+        }
+        // This makes the successor fetch again, which shows that it is alive.
+        self.respond_to_parked_of(now, successor, out);
+    }
+
+    /// Aborts the leadership transfer in progress, if any, and sends an error to its requester.
+    pub(crate) fn abort_transfer(&mut self, out: &mut Outputs) {
+        let State::Leader(leader) = &mut self.state else {
+            return;
+        };
+        let transfer = leader.transfers.active.take();
+        if let Some(token) = transfer.and_then(|transfer| transfer.requester) {
+            self.respond_to_end(token, Some(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE), out);
+        }
+    }
+
+    /// Resigns if the whole log is committed and the successor has flushed it. Otherwise aborts the
+    /// leadership transfer if it has timed out.
+    pub(crate) fn maybe_finish_transfer(&mut self, now: Instant, out: &mut Outputs) {
+        let log_end = self.log.end();
+        let State::Leader(leader) = &self.state else {
+            return;
+        };
+        match &leader.transfers.active {
+            Some(transfer) if leader.is_transfer_finished(log_end) => {
+                let reason = transfer.cause.reason();
+                self.resign(now, reason, out);
+            }
+            Some(transfer) if transfer.deadline <= now => self.abort_transfer(out),
+            _ => {}
+        }
+    }
+
+    /// Returns a voter's leader priority. Returns `None`, which ranks lowest, while the voter is
+    /// demoted.
+    ///
+    /// A demoted voter temporarily has the lowest leader priority, because its disk was slow or it
+    /// failed to take over.
+    fn preference(&self, now: Instant, id: NodeId) -> Option<u32> {
+        let is_demoted = self.eligibility.is_demoted(now, id);
+        (!is_demoted).then(|| self.config.hand_over.priority(id))
+    }
+
+    /// Temporarily gives a voter the lowest leader priority, because its disk is slow or it failed
+    /// to take over.
+    pub(crate) fn demote(&mut self, now: Instant, id: NodeId) {
+        let is_voter = self.voters().get(id).is_some();
+        self.eligibility.demote(now, id, is_voter);
+    }
+
+    /// Records that the leader flushed a write group. Starts a leadership transfer if too many
+    /// recent flushes lagged behind the majority.
+    ///
+    /// Flushes are ignored during a transfer, and for `term_min_ms` after the election or the
+    /// previous attempt.
+    ///
+    /// A write group is a set of appends that are flushed to disk together.
+    pub(crate) fn on_group_flushed(&mut self, now: Instant, end: Offset, out: &mut Outputs) {
+        let hand_over = &self.config.hand_over;
+        let State::Leader(leader) = &mut self.state else {
+            return;
+        };
+        if leader.transfers.flush_lag_from > now || leader.transfers.active.is_some() {
+            return;
+        }
+        leader
+            .transfers
+            .flush_lag
+            .on_flush(now, end, &hand_over.slow_disk);
+        if !leader.transfers.flush_lag.is_too_slow(&hand_over.slow_disk) {
+            return;
+        }
+        leader.transfers.flush_lag.restart();
+        leader.transfers.flush_lag_from = now.plus_ms(hand_over.term_min_ms);
+        self.transfer_for_slow_disk(now, false, out);
+    }
+
+    /// Starts a leadership transfer if the leader's disk has stalled while a majority makes
+    /// progress, unless slow disk detection is disabled. This runs on a timer, because a stalled
+    /// disk reports no flushes and would eventually block appends.
+    pub(crate) fn review_disk(&mut self, now: Instant, out: &mut Outputs) {
+        let stall_ms = self.config.fetch_timeout_ms;
+        let is_wanted = self.config.hand_over.slow_disk.late_ms > 0;
+        let flushed = self.log.flushed();
+        if let State::Leader(leader) = &self.state
+            && leader.transfers.active.is_none()
+            && is_wanted
+            && leader
+                .transfers
+                .flush_lag
+                .is_stalled(now, flushed, stall_ms)
+        {
+            self.transfer_for_slow_disk(now, true, out);
+        }
+    }
+
+    /// Starts a leadership transfer to the best live voter with a healthy disk. Demoted voters are
+    /// eligible only if the leader's disk has stalled (`is_stalled`). Voters that may not lead are
+    /// skipped.
+    ///
+    /// A demoted voter temporarily has the lowest leader priority, because its disk was slow or it
+    /// failed to take over.
+    fn transfer_for_slow_disk(&mut self, now: Instant, is_stalled: bool, out: &mut Outputs) {
+        let State::Leader(leader) = &self.state else {
+            return;
+        };
+        let fetch_timeout_ms = self.config.fetch_timeout_ms;
+        let is_live = |id: &NodeId| {
+            let voter = leader.voters.get(id);
+            voter.is_some_and(|voter| {
+                voter.trouble.severity() == Severity::Healthy
+                    && !voter.is_locked()
+                    && voter.has_fetched_within(now, fetch_timeout_ms)
+            })
+        };
+        let successors = self.successors(now, leader).into_iter().map(|key| key.id);
+        let best = successors
+            .filter(is_live)
+            .find(|id| is_stalled || self.preference(now, *id).is_some());
+        if let Some(best) = best {
+            self.begin_transfer(now, best, Cause::SlowDisk, None, out);
+        }
+    }
+
+    /// Checks the outcome of a priority-based leadership transfer once a new leader is known. If
+    /// the chosen successor did not win, it gets the lowest leader priority for a while.
+    pub(crate) fn check_transfer_outcome(&mut self, now: Instant, leader: Option<NodeId>) {
+        if let Some(successor) = self.eligibility.take_failed_successor(leader) {
+            self.demote(now, successor);
+        }
+    }
+
+    /// Returns the possible successors, best first. Voters that a reassignment removes are left
+    /// out.
+    ///
+    /// The target of a transfer comes first. The others are ranked by flushed log length, because
+    /// the longest log cannot lose (KIP-595, EndQuorumEpoch), then by disk health and priority.
+    /// Voters that may not lead come last.
+    pub(crate) fn successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
+        let chosen = leader.transfers.active().map(|transfer| transfer.successor);
+        let mut voters: Vec<&Progress> = leader.voters.values().collect();
+        let may_leave = self.is_mutant(Mutant::LeavingVoterLeads);
+        voters.retain(|voter| may_leave || !self.is_leaving(voter.key));
+        voters.sort_by_key(|progress| {
+            let id = progress.key.id;
+            let end = core::cmp::Reverse(progress.end);
+            let preference = core::cmp::Reverse(self.preference(now, id));
+            let severity = progress.trouble.severity();
+            let rank = (Some(id) != chosen, progress.is_locked());
+            (rank, end, severity, preference, progress.key)
+        });
+        voters.iter().map(|progress| progress.key).collect()
+    }
+
+    /// Returns the [successors](Self::successors) that fetched recently and are still connected, or
+    /// all successors if there are none such. A dead voter at the front of the list would delay the
+    /// election.
+    pub(crate) fn present_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
+        let recent_ms = self.config.fetch_timeout_ms / 2;
+        let mut successors = self.successors(now, leader);
+        let is_live = |key: &ReplicaKey| {
+            let voter = leader.voters.get(&key.id);
+            voter.is_some_and(|voter| voter.is_live(now, recent_ms))
+        };
+        if successors.iter().any(is_live) {
+            successors.retain(is_live);
+        }
+        successors
+    }
+
+    /// Returns when a newly elected leader first looks for a voter with a higher priority, or
+    /// `None` if none is configured.
+    fn first_review(&self, now: Instant) -> Option<Instant> {
+        let hand_over = &self.config.hand_over;
+        let own = hand_over.priority(self.local_id());
+        // Include nodes that may only become voters later.
+        let may_find = (hand_over.priorities.iter()).any(|(_, priority)| *priority > own);
+        may_find.then(|| now.plus_ms(hand_over.term_min_ms))
+    }
+
+    /// Periodically transfers leadership to the caught-up voter with the highest priority, if it
+    /// outranks this leader. Voters that have a disk problem, may not lead or are being removed are
+    /// skipped.
+    pub(crate) fn review_priorities(&mut self, now: Instant, out: &mut Outputs) {
+        let (term_min_ms, fetch_timeout_ms) = (
+            self.config.hand_over.term_min_ms,
+            self.config.fetch_timeout_ms,
+        );
+        let own = self.preference(now, self.local_id());
+        let State::Leader(leader) = &self.state else {
+            return;
+        };
+        if leader.transfers.review_deadline.is_none_or(|due| due > now) {
+            return;
+        }
+        let keeps_up = |voter: &&Progress| {
+            let recent = |at| now.ms_since(at) < fetch_timeout_ms;
+            let is_healthy = voter.trouble.severity() == Severity::Healthy;
+            is_healthy
+                && !voter.is_locked()
+                && !self.is_leaving(voter.key)
+                && voter.last_caught_up.is_some_and(recent)
+        };
+        let candidates = leader.voters.values().filter(keeps_up);
+        let ranked = candidates.map(|voter| (self.preference(now, voter.key.id), voter.key.id));
+        let best = ranked.max_by_key(|(preference, id)| (*preference, core::cmp::Reverse(*id)));
+        // Starting a transfer would abort the one in progress, which may be an operator's.
+        let is_idle = leader.transfers.active.is_none();
+        let found = best.filter(|(preference, _)| is_idle && *preference > own);
+        let next_ms = match found {
+            Some(_) => term_min_ms,
+            None => fetch_timeout_ms,
+        };
+        if let State::Leader(leader) = &mut self.state {
+            leader.transfers.review_deadline = Some(now.plus_ms(next_ms.max(1)));
+        }
+        if let Some((_, id)) = found {
+            self.begin_transfer(now, id, Cause::Priority, None, out);
+        }
+    }
+
+    /// Sends a success response to the operator who requested `transfer`, if any, once the
+    /// leadership has ended.
+    pub(crate) fn respond_to_transfer_request(
+        &mut self,
+        transfer: Option<Transfer>,
+        out: &mut Outputs,
+    ) {
+        if let Some(token) = transfer.and_then(|transfer| transfer.requester) {
+            self.respond_to_end(token, None, out);
+        }
+    }
+
+    pub(crate) fn respond_to_end(
+        &mut self,
+        token: RequestToken,
+        error: Option<ErrorCode>,
+        out: &mut Outputs,
+    ) {
+        let response = Response::EndQuorumEpoch(self.epoch_response(error));
+        let output = Output::Respond { token, response };
+        self.election.answer(token, output, out);
+    }
+}

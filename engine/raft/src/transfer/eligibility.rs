@@ -1,0 +1,147 @@
+//! Tracks how suitable this replica and the other voters are as leaders.
+//!
+//! This state outlives a leadership. It only influences who leads, and never whether a vote is
+//! safe. The driver reports the local conditions, and demotions result from leadership transfers.
+
+use crate::transfer::trouble::{DiskTrouble, OffsetRange, Severity};
+use crate::types::{Instant, NodeId, VoterSet};
+use alloc::vec::Vec;
+use core::mem::replace;
+
+/// How long a voter has the lowest leader priority after it resigned because of a slow disk, or
+/// failed to take over in a leadership transfer.
+const DEMOTION_MS: u64 = 600_000;
+
+/// The local disk problems and past transfer outcomes that influence which voter should lead.
+#[derive(Debug)]
+pub(crate) struct Eligibility {
+    /// Whether the node is able to serve clients as a leader.
+    may_lead: bool,
+    trouble: DiskTrouble,
+    /// Whether this replica has been leader since its current disk problem began.
+    has_led_with_trouble: bool,
+    /// The voters that temporarily have the lowest leader priority, with the expiry times.
+    demoted: Vec<(NodeId, Instant)>,
+    /// The successor of a priority-based leadership transfer, until the next leader is known.
+    expected_successor: Option<NodeId>,
+}
+
+impl Eligibility {
+    pub(crate) fn new() -> Self {
+        Self {
+            may_lead: true,
+            trouble: DiskTrouble::default(),
+            has_led_with_trouble: false,
+            demoted: Vec::new(),
+            expected_successor: None,
+        }
+    }
+
+    pub(crate) fn may_lead(&self) -> bool {
+        self.may_lead
+    }
+
+    pub(crate) fn set_may_lead(&mut self, may_lead: bool) {
+        self.may_lead = may_lead;
+    }
+
+    pub(super) fn trouble(&self) -> DiskTrouble {
+        self.trouble
+    }
+
+    pub(super) fn has_trouble(&self) -> bool {
+        self.trouble.severity() > Severity::Healthy
+    }
+
+    pub(super) fn set_disk_full(&mut self, is_full: bool) {
+        self.trouble.is_full = is_full;
+        self.has_led_with_trouble &= self.has_trouble();
+    }
+
+    /// Records unreadable records, keeping the earliest range. Returns whether the log was intact.
+    pub(super) fn on_damaged(&mut self, range: OffsetRange) -> bool {
+        let before = self.trouble.damaged;
+        if before.is_none_or(|known| range.first < known.first) {
+            self.trouble.damaged = Some(range);
+        }
+        before.is_none()
+    }
+
+    /// Records a repair that leaves `rest` damaged. Returns whether it made the log intact.
+    pub(super) fn on_repaired(&mut self, rest: Option<OffsetRange>) -> bool {
+        let before = replace(&mut self.trouble.damaged, rest);
+        self.has_led_with_trouble &= self.has_trouble();
+        before.is_some() && rest.is_none()
+    }
+
+    /// Records that this replica leads despite a disk problem. Returns whether it did so before.
+    pub(super) fn on_leading_with_trouble(&mut self) -> bool {
+        assert!(self.has_trouble(), "the disk is healthy");
+        replace(&mut self.has_led_with_trouble, true)
+    }
+
+    pub(super) fn is_demoted(&self, now: Instant, id: NodeId) -> bool {
+        self.demoted
+            .iter()
+            .any(|(voter, until)| *voter == id && *until > now)
+    }
+
+    /// Starts or renews the period in which a voter has the lowest leader priority. Non-voters are
+    /// ignored, which bounds the number of entries.
+    pub(super) fn demote(&mut self, now: Instant, id: NodeId, is_voter: bool) {
+        self.demoted.retain(|(voter, _)| *voter != id);
+        if is_voter {
+            self.demoted.push((id, now.plus_ms(DEMOTION_MS)));
+        }
+    }
+
+    /// Records which voter, if any, should win the election after this leader's resignation.
+    pub(crate) fn expect_successor(&mut self, successor: Option<NodeId>) {
+        self.expected_successor = successor;
+    }
+
+    /// Clears the expected successor, and returns it if it is not the new `leader`.
+    pub(super) fn take_failed_successor(&mut self, leader: Option<NodeId>) -> Option<NodeId> {
+        self.expected_successor
+            .take()
+            .filter(|id| Some(*id) != leader)
+    }
+
+    /// Drops the state of replicas that are no longer voters.
+    pub(crate) fn retain_voters(&mut self, voters: &VoterSet) {
+        self.demoted.retain(|(id, _)| voters.get(*id).is_some());
+        self.expected_successor
+            .take_if(|id| voters.get(*id).is_none());
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        assert!(!self.has_led_with_trouble || self.has_trouble(), "{self:?}");
+        for (index, (id, _)) in self.demoted.iter().enumerate() {
+            let is_unique = self.demoted[..index].iter().all(|(other, _)| other != id);
+            assert!(is_unique, "{self:?}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Offset;
+
+    #[test]
+    fn leading_with_trouble_is_remembered_until_all_problems_are_gone() {
+        let mut eligibility = Eligibility::new();
+        eligibility.set_disk_full(true);
+        assert!(eligibility.on_damaged(OffsetRange {
+            first: Offset(1),
+            end: Offset(2)
+        }));
+        assert!(!eligibility.on_leading_with_trouble());
+        eligibility.set_disk_full(false);
+        assert!(eligibility.on_leading_with_trouble());
+        assert!(eligibility.on_repaired(None));
+        eligibility.check_invariants();
+        eligibility.set_disk_full(true);
+        assert!(!eligibility.on_leading_with_trouble());
+    }
+}

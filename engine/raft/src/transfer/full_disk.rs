@@ -1,0 +1,140 @@
+//! Keeps leadership away from replicas with a full disk or unreadable records.
+//!
+//! Such a replica still votes, and follows as far as it can. As a leader it transfers leadership to
+//! a healthier voter. With a full disk it also starts elections later than voters that can accept
+//! writes.
+//!
+//! None of this is needed for safety. If all voters have the same problem, the leader stays, so
+//! that committed records remain readable.
+
+use crate::output::Outputs;
+use crate::raft::{Raft, State};
+use crate::transfer::Cause;
+use crate::transfer::trouble::Severity;
+use crate::types::Instant;
+use core::cmp::Reverse;
+use core::mem::replace;
+
+/// How many fetch timeouts a leader waits before another transfer if it is re-elected with the same
+/// disk problem. Voters that do not report problems, such as Kafka nodes, may be no healthier.
+const TERM_FETCH_TIMEOUTS: u64 = 5;
+
+impl Raft {
+    /// Reports whether the disk has free space.
+    ///
+    /// A full disk can still persist the election state, and records that fit into preallocated
+    /// space. Records that do not fit must not be reported as flushed.
+    pub fn on_disk_room(&mut self, now: Instant, has_room: bool, out: &mut Outputs) {
+        self.eligibility.set_disk_full(!has_room);
+        self.on_trouble_changed(now, out);
+        self.settle(now, out);
+    }
+
+    /// Returns whether the local disk is full.
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        self.eligibility.trouble().is_full
+    }
+
+    /// Returns whether this replica is the leader and too few voters have free disk space to form a
+    /// majority with it.
+    ///
+    /// The leader must not accept records then, because a voter that cannot store them can confirm
+    /// neither reads nor a new leader.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_majority_full(&self) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let with_room = || leader.voters.values().filter(|one| !one.trouble.is_full);
+        leader.has_met_full_voter && with_room().count() + 1 < self.voters().majority()
+    }
+
+    /// Returns when a newly elected leader should transfer leadership because of disk problems, or
+    /// `None` if its disk is healthy. The first time, it only waits briefly for the others to fetch
+    /// the records that they lack.
+    pub(super) fn trouble_deadline(&mut self, now: Instant) -> Option<Instant> {
+        if self.disk_trouble().severity() == Severity::Healthy {
+            return None;
+        }
+        let fetch_timeout_ms = self.config.fetch_timeout_ms;
+        let term_ms = match self.eligibility.on_leading_with_trouble() {
+            true => fetch_timeout_ms.saturating_mul(TERM_FETCH_TIMEOUTS),
+            false => fetch_timeout_ms / 4,
+        };
+        Some(now.plus_ms(term_ms))
+    }
+
+    /// Transfers leadership to a live, caught-up voter with a healthier disk if that is due.
+    /// Voters that may not lead are skipped. Retries later if no voter qualifies.
+    ///
+    /// An orderly transfer is tried first, because otherwise this replica might have to truncate
+    /// its log, which needs free space. If that fails, a leader with a full disk resigns.
+    pub(crate) fn maybe_transfer_for_trouble(&mut self, now: Instant, out: &mut Outputs) {
+        let fetch_timeout_ms = self.config.fetch_timeout_ms;
+        let committed = self.committed;
+        let severity = self.disk_trouble().severity();
+        let State::Leader(leader) = &mut self.state else {
+            return;
+        };
+        if leader
+            .transfers
+            .trouble_deadline
+            .is_none_or(|due| due > now)
+        {
+            return;
+        }
+        let successor = leader.voters.values().filter(|voter| {
+            voter.trouble.severity() < severity
+                && !voter.is_locked()
+                && voter.has_fetched_within(now, fetch_timeout_ms)
+                && voter.end >= committed
+        });
+        let successor = successor.max_by_key(|voter| {
+            (
+                Reverse(voter.trouble.severity()),
+                voter.end,
+                Reverse(voter.key),
+            )
+        });
+        let Some(successor) = successor.map(|voter| voter.key.id) else {
+            leader.transfers.trouble_deadline = Some(now.plus_ms((fetch_timeout_ms / 2).max(1)));
+            return;
+        };
+        let cause = match severity {
+            Severity::Full => Cause::FullDisk,
+            _ => Cause::DamagedLog,
+        };
+        let has_tried = replace(&mut leader.transfers.has_tried_transfer, true);
+        if has_tried && cause == Cause::FullDisk {
+            self.resign(now, cause.reason(), out);
+            return;
+        }
+        let pause_ms = match has_tried {
+            true => fetch_timeout_ms,
+            false => self.config.election_timeout_ms,
+        };
+        leader.transfers.trouble_deadline = Some(now.plus_ms(pause_ms));
+        self.begin_transfer(now, successor, cause, None, out);
+    }
+
+    /// Postpones the election of a follower with a full disk once, so that a voter with free space
+    /// goes first. Returns whether it was postponed.
+    pub(crate) fn postpone_election(&mut self, now: Instant) -> bool {
+        let pause_ms = self.config.election_timeout_ms.saturating_mul(2);
+        let is_full = self.is_disk_full();
+        let State::Follower(follower) = &mut self.state else {
+            return false;
+        };
+        if !is_full || follower.has_postponed {
+            return false;
+        }
+        follower.has_postponed = true;
+        follower.fetch_deadline = now.plus_ms(pause_ms);
+        let early = &mut follower.early.deadline;
+        *early = early.map(|_| follower.fetch_deadline);
+        true
+    }
+}

@@ -1,0 +1,170 @@
+//! Tests of large Fetch responses on slow links, with the default timeouts.
+//!
+//! A transfer that sustains `RESPONSE_RATE_MIN` restarts the timers of both follower and leader,
+//! but never extends the leader's lease.
+
+use crate::replica::*;
+use quorate_raft::*;
+
+/// The number of bytes transferred in 100 ms at a rate just above `RESPONSE_RATE_MIN`.
+const ENOUGH: usize = RESPONSE_RATE_MIN as usize / 10 + 200;
+
+/// Creates a follower of voter 2 that has fetched once and is waiting for the next response.
+fn follower() -> Replica {
+    let mut follower = Replica::voter(3, Some(2), 2);
+    follower.answer_fetch(2, fetched(2, 3, None), &[]);
+    follower
+}
+
+/// Advances the clock by `ms`, reporting the arrival of `bytes` bytes from voter 2 every 100 ms.
+fn arrive(follower: &mut Replica, ms: u64, bytes: usize) {
+    for _ in 0..ms / 100 {
+        follower.elapse(100);
+        let now = follower.now;
+        follower.raft.on_response_arriving(now, 2, bytes);
+    }
+}
+
+#[test]
+fn follower_waits_as_long_as_bytes_arrive_and_not_longer() {
+    let mut follower = follower();
+    arrive(&mut follower, 30_000, ENOUGH);
+    assert_eq!(follower.raft.role(), Role::Follower);
+    let batches = [batch(2, 3, 3)];
+    follower.answer_fetch(2, fetched(2, 3, None), &batches);
+    assert_eq!(
+        follower.raft.log_end_offset(),
+        Offset(3),
+        "the request still counts"
+    );
+    follower.elapse(2_000);
+    assert_eq!(follower.raft.role(), Role::Prospective);
+}
+
+#[test]
+fn follower_stands_when_bytes_arrive_below_the_stated_rate() {
+    let mut follower = follower();
+    arrive(&mut follower, 2_000, ENOUGH / 2);
+    assert_eq!(follower.raft.role(), Role::Prospective);
+}
+
+#[test]
+fn pipelined_fetches_wait_for_a_large_response_before_them() {
+    let mut config = config(1, &[1, 2, 3]);
+    config.fetch_pipeline_depth = 4;
+    let mut follower = Replica::start(config, 3, Some(2), log_state(&[(1, 0)], 2));
+    let goes_on = FetchResponse {
+        next_offset: Some(Offset(2)),
+        ..fetched(2, 3, None)
+    };
+    follower.answer_fetch(2, goes_on, &[]);
+    assert!(
+        follower
+            .raft
+            .following()
+            .is_some_and(|one| one.is_pipelining)
+    );
+    arrive(&mut follower, 10_000, ENOUGH);
+    assert!(
+        follower
+            .raft
+            .following()
+            .is_some_and(|one| one.is_pipelining)
+    );
+}
+
+/// An error response does not restart the fetch timer. This matches Kafka, which counts only
+/// successful Fetches.
+#[test]
+fn error_response_of_the_leader_restarts_no_timer() {
+    let mut follower = follower();
+    for _ in 0..4 {
+        follower.elapse(500);
+        let mut done = follower.done.iter();
+        let has_fetched = done.any(|output| {
+            matches!(output, Output::Send { to, request: Request::Fetch(_), .. } if to.id == 2)
+        });
+        if has_fetched {
+            let error = ErrorCode::KAFKA_STORAGE_ERROR;
+            let refused = FetchResponse {
+                error,
+                ..fetched(2, 3, None)
+            };
+            follower.answer_fetch(2, refused, &[]);
+        }
+    }
+    assert_eq!(follower.raft.role(), Role::Prospective);
+}
+
+/// Checks that a replica which the leader refuses as a voter starts no election.
+///
+/// While the leader rejects a replica's voter key, an election would be pointless, because the
+/// other voters would reject the replica too.
+#[test]
+fn replica_that_is_refused_as_a_voter_waits_instead_of_standing() {
+    let mut follower = Replica::voter(3, Some(2), 2);
+    for _ in 0..20 {
+        let refused = FetchResponse {
+            error: ErrorCode::INVALID_VOTER_KEY,
+            ..fetched(2, 3, None)
+        };
+        follower.answer_fetch(2, refused, &[]);
+        follower.elapse(1_500);
+    }
+    assert_eq!(follower.raft.role(), Role::Follower);
+}
+
+/// Checks that BeginQuorumEpoch restarts the fetch timer only until a Fetch fails.
+///
+/// BeginQuorumEpoch proves that the leader is alive, but not that it can serve Fetch requests.
+#[test]
+fn begin_quorum_epoch_restarts_the_timer_only_until_a_fetch_fails() {
+    let begin_after_failures = |failures: usize| {
+        let mut follower = follower();
+        for _ in 0..failures {
+            let (from, id, _) = follower.take_sent().pop().expect("a Fetch");
+            let failure = RequestFailure::UnsupportedVersion;
+            follower.act(|raft, now, out| raft.on_request_failed(now, from, id, failure, out));
+        }
+        follower.elapse(1_500);
+        follower.begin(2, 3);
+        follower.elapse(500);
+        follower.raft.role()
+    };
+    assert_eq!(begin_after_failures(0), Role::Follower);
+    assert_eq!(begin_after_failures(1), Role::Prospective);
+}
+
+#[test]
+fn leader_whose_responses_arrive_stays_but_does_not_lead_for_sure() {
+    let mut leader = Replica::leader();
+    for _ in 0..2 {
+        leader.fetch(fetch_request(2, 2, at(4, 2)));
+    }
+    assert!(leader.raft.leads_for_sure(leader.now));
+    for _ in 0..100 {
+        leader.elapse(100);
+        let now = leader.now;
+        leader.raft.on_response_leaving(now, 0, ENOUGH);
+    }
+    assert_eq!(leader.raft.role(), Role::Leader);
+    assert!(!leader.raft.leads_for_sure(leader.now));
+    leader.elapse(3_000);
+    assert_eq!(
+        leader.raft.role(),
+        Role::Resigned,
+        "nothing arrives any more"
+    );
+}
+
+#[test]
+fn leader_whose_responses_arrive_below_the_stated_rate_resigns() {
+    let mut leader = Replica::leader();
+    leader.fetch(fetch_request(2, 2, at(4, 2)));
+    for _ in 0..30 {
+        leader.elapse(100);
+        let now = leader.now;
+        leader.raft.on_response_leaving(now, 0, ENOUGH / 2);
+    }
+    assert_eq!(leader.raft.role(), Role::Resigned);
+}

@@ -1,0 +1,193 @@
+//! Tests of the first election and commit when bootstrap requires all voters (`Founding::All`).
+
+use crate::replica::*;
+use quorate_raft::*;
+
+fn process(replica: ReplicaKey) -> Introduction {
+    Introduction {
+        replica,
+        start: 1,
+        voters: vec![1, 2, 3],
+        endpoint: endpoint(replica.id),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    }
+}
+
+fn newcomer() -> Replica {
+    let mut stored = StoredState::plain(ElectionState::default(), log_state(&[], 0));
+    stored.founding = Founding::All;
+    stored.history = Some((StoredHistory::default(), 0, 77));
+    stored.process = Some((process(key(1)), Vec::new()));
+    Replica::open(config(1, &[1, 2, 3]), stored)
+}
+
+/// Creates node 1 and elects it with the votes of nodes 2 and 3. Its voters record has not been
+/// replicated yet.
+fn first_leader() -> Replica {
+    elect(newcomer())
+}
+
+fn elect(mut leader: Replica) -> Replica {
+    let empty = leader.raft.stamp();
+    for id in [2, 3] {
+        leader.raft.on_introduced(leader.now, id, &process(key(id)));
+    }
+    leader.elapse(5_000);
+    for _ in ["pre-vote", "vote"] {
+        for (to, id, request) in leader.take_sent() {
+            let Request::Vote(vote) = request else {
+                continue;
+            };
+            let response = granted(vote.epoch.0);
+            leader.act(|raft, now, out| {
+                raft.on_stamped_response(now, (to, id), empty, &response, &[], Vec::new(), out);
+            });
+        }
+    }
+    assert!(leader.raft.role() == Role::Leader && leader.raft.has_voters_in_log());
+    leader
+}
+
+fn fetch(leader: &mut Replica, replica: ReplicaKey, position: OffsetAndEpoch) {
+    let request = FetchRequest {
+        replica,
+        max_wait_ms: 0,
+        ..fetch_request(replica.id, leader.raft.epoch().0, position)
+    };
+    assert_eq!(leader.fetch_error(request), ErrorCode::NONE);
+}
+
+/// The first commit needs every voter. Otherwise a voter that is still empty could bootstrap a
+/// second quorum after the other two are wiped.
+#[test]
+fn nothing_is_committed_until_each_voter_has_the_first_records() {
+    let mut leader = first_leader();
+    let end = leader.raft.log_end_offset();
+    fetch(&mut leader, key(3), at(0, 0));
+    fetch(&mut leader, key(2), at(end.0, 1));
+    assert_eq!(leader.raft.high_watermark(), None);
+    let awaited = leader.raft.awaited_voters(leader.now);
+    assert_eq!(awaited, [(3, Awaited::Silent)]);
+    fetch(&mut leader, key(3), at(end.0, 1));
+    assert_eq!(leader.raft.high_watermark(), Some(end));
+    assert_eq!(leader.raft.awaited_voters(leader.now), []);
+}
+
+/// The first commit needs the leader's own flush. Otherwise a crash would leave the leader with an
+/// empty log, and its vote would not count towards a majority.
+#[test]
+fn nothing_is_committed_until_the_leader_has_flushed_the_first_records_too() {
+    let mut stalled = newcomer();
+    stalled.is_stalled = true;
+    let mut leader = elect(stalled);
+    let end = leader.raft.log_end_offset();
+    for id in [2, 3] {
+        fetch(&mut leader, key(id), at(end.0, 1));
+    }
+    assert_eq!(leader.raft.high_watermark(), None);
+    leader.act(|raft, now, out| raft.on_flushed(now, raft.generation(), end, out));
+    assert_eq!(leader.raft.high_watermark(), Some(end));
+}
+
+#[test]
+fn a_voter_that_was_emptied_after_its_vote_is_not_awaited() {
+    let mut leader = first_leader();
+    let end = leader.raft.log_end_offset();
+    fetch(
+        &mut leader,
+        ReplicaKey::new(3, DirectoryId([99; 16])),
+        at(0, 0),
+    );
+    fetch(&mut leader, key(2), at(end.0, 1));
+    assert_eq!(leader.raft.high_watermark(), Some(end));
+}
+
+/// Returns whether `leader`, which resigns because no follower fetches, is re-elected within a
+/// minute when only `voters` grant their votes.
+fn is_elected_again(leader: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) -> bool {
+    (0..300).any(|_| {
+        leader.elapse(200);
+        grant_votes(leader, voters, stamp);
+        leader.raft.role() == Role::Leader && leader.raft.epoch() > Epoch(1)
+    })
+}
+
+/// The vote of empty voter 2 counts only in a unanimous election. Its directory may be a copy from
+/// before the bootstrap, while the original has since committed records with voter 3.
+#[test]
+fn a_founder_without_records_elects_a_leader_only_with_all_others() {
+    let mut leader = first_leader();
+    let empty = newcomer().raft.stamp();
+    assert!(!is_elected_again(&mut leader, &[2], empty));
+    assert!(is_elected_again(&mut leader, &[2, 3], empty));
+}
+
+#[test]
+fn a_later_leader_waits_for_each_voter_too() {
+    let mut leader = first_leader();
+    let stamp = leader.raft.stamp();
+    assert!(is_elected_again(&mut leader, &[2], stamp));
+    let end = at(leader.raft.log_end_offset().0, leader.raft.epoch().0);
+    fetch(&mut leader, key(2), end);
+    assert_eq!(leader.raft.high_watermark(), None);
+    fetch(&mut leader, key(3), end);
+    assert_eq!(leader.raft.high_watermark(), Some(end.offset));
+}
+
+/// Checks that the bootstrap of a new quorum ends once its first commit is persisted.
+///
+/// The bootstrap phase must end, because a node does not log conflicts while it lasts.
+#[test]
+fn the_founding_ends_when_the_first_commit_is_stored() {
+    let mut leader = first_leader();
+    let end = at(leader.raft.log_end_offset().0, 1);
+    assert!(leader.raft.is_in_founding());
+    for id in [2, 3] {
+        fetch(&mut leader, key(id), end);
+    }
+    while leader.raft.next_history_write(leader.now).is_some() {
+        leader.raft.on_history_written(leader.now, true);
+    }
+    assert!(leader.raft.is_founder() && !leader.raft.is_in_founding());
+}
+
+/// Checks that a majority of empty voters never creates a quorum while another voter does not
+/// respond.
+///
+/// The silent voter may never have started, or may be the only one that still has its disk. Tests
+/// with real nodes can only watch this situation for a few seconds.
+#[test]
+fn an_empty_majority_waits_for_a_silent_voter_however_long_it_takes() {
+    const HOUR_MS: u64 = 3_600_000;
+    const STEP_MS: u64 = 200;
+    let mut node = newcomer();
+    let empty = node.raft.stamp();
+    let mut wins_with = |voters: &[NodeId]| {
+        (0..HOUR_MS / STEP_MS).any(|_| {
+            for id in voters {
+                node.raft.on_introduced(node.now, *id, &process(key(*id)));
+            }
+            node.elapse(STEP_MS);
+            grant_votes(&mut node, voters, empty);
+            node.raft.role() == Role::Leader
+        })
+    };
+    assert!(!wins_with(&[2]));
+    assert!(wins_with(&[2, 3]));
+}
+
+/// Grants the votes and pre-votes that `node` has requested from `voters`.
+fn grant_votes(node: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) {
+    for (to, id, request) in node.take_sent() {
+        if let Request::Vote(vote) = request
+            && voters.contains(&to)
+        {
+            let response = granted(vote.epoch.0);
+            node.act(|raft, now, out| {
+                raft.on_stamped_response(now, (to, id), stamp, &response, &[], Vec::new(), out);
+            });
+        }
+    }
+}

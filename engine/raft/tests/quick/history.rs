@@ -1,0 +1,624 @@
+//! Tests of history ids, the persisted committed offset, and log version upgrades.
+//!
+//! A history id is shared by all replicas of one log, and distinguishes that log from others with
+//! the same offsets and epochs. Each message carries a `Stamp` with the sender's history id and log
+//! versions. The *gate* delays a new log version until every voter has stored it.
+
+use crate::replica::*;
+use quorate_raft::*;
+
+/// The history id that the replica under test uses if it has to generate one.
+///
+/// The history id is a random id that all replicas of one log share, and that tells it apart from
+/// unrelated logs.
+const DRAWN: u64 = 77;
+
+fn stamp(id: u64) -> Stamp {
+    Stamp {
+        history: HistoryId { origin: 0, id },
+        readable_version: 1,
+        ..Stamp::default()
+    }
+}
+
+fn knowing(mut replica: Replica, id: u64, committed: i64) -> Replica {
+    let stored = StoredHistory {
+        history: stamp(id).history,
+        committed: Offset(committed),
+        ..StoredHistory::default()
+    };
+    replica.raft.know_history(stored, 0, DRAWN);
+    replica
+}
+
+fn process(replica: ReplicaKey, start: u64) -> Introduction {
+    Introduction {
+        replica,
+        start,
+        voters: Vec::new(),
+        endpoint: endpoint(replica.id),
+        client_endpoint: None,
+        kraft_version: 1,
+        loads_snapshots: true,
+    }
+}
+
+/// Builds a voters record at offset 1 that lists the voters `ids`.
+fn record_of(ids: &[NodeId]) -> VotersRecord {
+    let voter = |id: &NodeId| Voter {
+        key: key(*id),
+        endpoint: endpoint(*id),
+    };
+    VotersRecord {
+        offset: Offset(1),
+        voters: VoterSet::new(ids.iter().map(voter).collect()),
+        order: ids.to_vec(),
+        reassignment: None,
+    }
+}
+
+/// Delivers `request` to the replica with `stamp` attached, and returns the response.
+///
+/// A stamp is the metadata on each Raft message that identifies the sender's log and the formats
+/// that it can read.
+fn send(replica: &mut Replica, stamp: Option<Stamp>, request: &Request) -> Response {
+    let token = RequestToken(1_000 + replica.done.len() as u64);
+    replica.act(|raft, now, out| raft.on_stamped_request(now, token, None, stamp, request, out));
+    replica.answer(token).expect("a response")
+}
+
+/// Sends a Fetch from replica `id` at the leader's log end offset, and returns the error code.
+fn fetch(leader: &mut Replica, id: NodeId, stamp: Option<Stamp>) -> ErrorCode {
+    let (epoch, end) = (leader.raft.epoch().0, leader.raft.log_end_offset().0);
+    let request = FetchRequest {
+        max_wait_ms: 0,
+        ..fetch_request(id, epoch, at(end, epoch))
+    };
+    send(leader, stamp, &Request::Fetch(request)).error()
+}
+
+/// Advances the clock by 100 ms, then responds to the follower's Fetch on behalf of leader 2.
+fn respond(
+    follower: &mut Replica,
+    stamp: Option<Stamp>,
+    response: FetchResponse,
+    batches: &[BatchMeta],
+) {
+    follower.elapse(100);
+    let (_, id, _) = follower.take_sent().pop().expect("a Fetch");
+    let response = Response::Fetch(response);
+    follower.act(|raft, now, out| {
+        raft.on_stamped_response(now, (2, id), stamp, &response, batches, Vec::new(), out);
+    });
+}
+
+/// Completes and returns the replica's next write of its history file, if one is due.
+///
+/// The history files store the log's identity, its committed offset and the bootstrap state.
+fn store(replica: &mut Replica) -> Option<HistoryWrite> {
+    let write = replica.raft.next_history_write(replica.now)?;
+    replica.raft.on_history_written(replica.now, true);
+    Some(write)
+}
+
+/// Sends Fetches from voters 2 and 3 for just over one fetch timeout, completing the leader's
+/// history writes along the way.
+///
+/// The history files store the log's identity, its committed offset and the bootstrap state.
+fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<Stamp>; 2]) {
+    for _ in 0..5 {
+        leader.elapse(500);
+        fetch(leader, 2, stamps[0]);
+        fetch(leader, 3, stamps[1]);
+        store(leader);
+    }
+}
+
+#[test]
+fn request_of_another_history_changes_nothing() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let other = Some(stamp(6));
+    assert_eq!(
+        fetch(&mut leader, 2, other),
+        ErrorCode::INCONSISTENT_VOTER_SET
+    );
+    assert_eq!(leader.raft.acknowledged_by(2), None);
+    let vote = Request::Vote(vote_request(2, 9, at(99, 8)));
+    let Response::Vote(response) = send(&mut leader, other, &vote) else {
+        panic!("no vote response")
+    };
+    assert_eq!(
+        (response.granted, response.leader),
+        (false, LeaderInfo::default())
+    );
+    assert_eq!(
+        (leader.raft.role(), leader.raft.epoch()),
+        (Role::Leader, Epoch(2))
+    );
+    assert_eq!(leader.raft.rejected().len(), 1);
+    // The same Fetch is accepted with a matching history id, or without a stamp.
+    assert_eq!(fetch(&mut leader, 2, Some(stamp(5))), ErrorCode::NONE);
+    assert_eq!(fetch(&mut leader, 3, None), ErrorCode::NONE);
+    assert_eq!(leader.raft.high_watermark(), Some(Offset(4)));
+}
+
+#[test]
+fn records_of_another_history_are_not_appended_although_they_fit() {
+    let founding = Stamp {
+        is_founding: true,
+        ..stamp(0)
+    };
+    for (stamp, end) in [(stamp(6), 3), (founding, 3), (stamp(5), 5)] {
+        let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+        respond(
+            &mut follower,
+            Some(stamp),
+            fetched(2, 1, Some(5)),
+            &[batch(3, 5, 1)],
+        );
+        assert_eq!(follower.raft.log_end_offset(), Offset(end), "{stamp:?}");
+    }
+}
+
+#[test]
+fn committed_records_are_kept_after_a_start_even_from_a_leader_without_an_id() {
+    for (committed, truncations) in [(3, 0), (1, 1)] {
+        let mut follower = knowing(Replica::voter(2, Some(2), 3), 5, committed);
+        let response = FetchResponse {
+            diverging: Some(at(1, 1)),
+            ..fetched(2, 2, None)
+        };
+        respond(&mut follower, None, response, &[]);
+        assert_eq!(follower.truncations(), truncations);
+        assert_eq!(follower.raft.rejected().len(), 1 - truncations);
+    }
+}
+
+#[test]
+fn follower_of_a_new_quorum_reports_its_id_as_pending_until_it_is_durable() {
+    let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
+    let choosing = Stamp {
+        is_founding: true,
+        ..stamp(0)
+    };
+    // A leader that sends no stamp is a Kafka node, and will never send a history id.
+    for (stamp, is_pending) in [
+        (None, false),
+        (Some(choosing), true),
+        (Some(stamp(5)), true),
+    ] {
+        respond(&mut follower, stamp, fetched(2, 1, None), &[]);
+        assert_eq!(
+            follower.raft.is_storing_history_id(),
+            is_pending,
+            "{stamp:?}"
+        );
+    }
+    store(&mut follower).expect("the id");
+    assert!(!follower.raft.is_storing_history_id());
+}
+
+#[test]
+fn follower_stores_the_id_durably_and_the_committed_offset_lazily() {
+    let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
+    respond(&mut follower, Some(stamp(5)), fetched(2, 1, Some(3)), &[]);
+    let write = store(&mut follower).expect("the id");
+    assert_eq!((write.content.history.id, write.needs_fsync), (5, true));
+    respond(
+        &mut follower,
+        Some(stamp(5)),
+        fetched(2, 1, Some(5)),
+        &[batch(3, 5, 1)],
+    );
+    assert_eq!(store(&mut follower), None);
+    follower.elapse(1_000);
+    let write = store(&mut follower).expect("the offset");
+    assert_eq!(
+        (write.content.committed, write.needs_fsync),
+        (Offset(5), false)
+    );
+    assert_eq!(follower.raft.history_deadline(), None);
+}
+
+#[test]
+fn founder_names_its_id_after_the_first_commit_and_the_write() {
+    let mut leader = knowing(Replica::voter(0, None, 0), 0, 0).elected();
+    let announced = |leader: &Replica| {
+        let stamp = leader.raft.stamp().expect("a stamp");
+        (stamp.history.id, stamp.is_founding)
+    };
+    let first = store(&mut leader).expect("a write").content;
+    assert_eq!((first.history.id, first.joined_epoch), (0, Epoch(1)));
+    assert_eq!(announced(&leader), (0, true));
+    assert_ne!(fetch(&mut leader, 3, Some(stamp(5))), ErrorCode::NONE);
+    fetch(&mut leader, 2, Some(stamp(0)));
+    assert_eq!(announced(&leader), (0, true));
+    store(&mut leader);
+    assert_eq!(announced(&leader), (DRAWN, false));
+}
+
+#[test]
+fn leader_of_an_older_log_draws_only_if_no_voter_can_have_an_id() {
+    let (none, older) = (Some(stamp(0)), Some(Stamp::of_older_release(1)));
+    for (stamps, id) in [
+        ([none, none], DRAWN),
+        ([none, None], DRAWN),
+        ([none, older], 0),
+        ([none, Some(stamp(5))], 5),
+    ] {
+        let mut leader = knowing(Replica::leader(), 0, 0);
+        fetch_for_a_while(&mut leader, stamps);
+        assert_eq!(leader.raft.history().id, id, "{stamps:?}");
+    }
+}
+
+#[test]
+fn gate_asks_for_the_version_when_all_can_read_it_and_opens_when_all_have_stored_it() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let upgrade = |leader: &mut Replica| {
+        for id in [2, 3] {
+            let voter = Voter {
+                key: key(id),
+                endpoint: endpoint(id),
+            };
+            leader.raft.on_voter_candidate(voter);
+        }
+        leader.raft.upgrade_voters(leader.now, &mut Outputs::new())
+    };
+    let waits_for = |ids: &[NodeId]| Err(VoterChangeError::Unsupported(ids.to_vec()));
+    let wanted = |leader: &Replica| leader.raft.stamp().expect("a stamp").wanted_version;
+    let stored = Some(Stamp {
+        stored_version: 1,
+        ..stamp(5)
+    });
+    for readable in [0, 1] {
+        fetch(&mut leader, 2, Some(stamp(5)));
+        fetch(&mut leader, 3, Some(Stamp::of_older_release(readable)));
+        assert_eq!(
+            (upgrade(&mut leader), wanted(&leader)),
+            (waits_for(&[3]), 0)
+        );
+    }
+    fetch(&mut leader, 3, Some(stamp(5)));
+    assert_eq!(
+        (upgrade(&mut leader), wanted(&leader)),
+        (waits_for(&[2, 3, 1]), 1)
+    );
+    assert_eq!(store(&mut leader).expect("a write").log_version, Some(1));
+    fetch(&mut leader, 2, stored);
+    assert_eq!(upgrade(&mut leader), waits_for(&[3]));
+    fetch(&mut leader, 3, stored);
+    assert_eq!(upgrade(&mut leader), Ok(Offset(5)));
+    let first_release = Some(Stamp::of_older_release(0));
+    assert_ne!(fetch(&mut leader, 4, first_release), ErrorCode::NONE);
+    assert_eq!(
+        leader.raft.rejected()[0].mismatch,
+        Mismatch::Release { needed: 1 }
+    );
+}
+
+#[test]
+fn parked_fetch_of_an_older_observer_ends_before_the_switch() {
+    let mut leader = knowing(Replica::leader(), 5, 0);
+    let stored = Some(Stamp {
+        stored_version: 1,
+        ..stamp(5)
+    });
+    for id in [2, 3] {
+        fetch(&mut leader, id, stored);
+        leader.raft.on_voter_candidate(Voter {
+            key: key(id),
+            endpoint: endpoint(id),
+        });
+    }
+    assert!(
+        leader
+            .raft
+            .upgrade_voters(leader.now, &mut Outputs::new())
+            .is_err()
+    );
+    store(&mut leader);
+    let (token, first_release) = (RequestToken(7_000), Some(Stamp::of_older_release(0)));
+    let waiting = Request::Fetch(FetchRequest {
+        high_watermark: None,
+        ..fetch_request(4, 2, at(4, 2))
+    });
+    leader.act(|raft, now, out| {
+        raft.on_stamped_request(now, token, None, first_release, &waiting, out)
+    });
+    assert_eq!(leader.answer(token), None);
+    leader.act(|raft, now, out| assert!(raft.upgrade_voters(now, out).is_ok()));
+    let Some(Response::Fetch(response)) = leader.answer(token) else {
+        panic!("the Fetch still waits")
+    };
+    assert_eq!(response.records_from, None);
+
+    // The observer was caught up before the upgrade, but its release is too old for a voter.
+    for id in [2, 3] {
+        fetch(&mut leader, id, stored);
+    }
+    let observer = Voter {
+        key: key(4),
+        endpoint: endpoint(4),
+    };
+    let change = VoterChange::Add(observer);
+    let added = (leader.raft).change_voters(leader.now, &change, &mut Outputs::new());
+    assert_eq!(added, Err(VoterChangeError::Unsupported(vec![4])));
+}
+
+#[test]
+fn log_of_fixed_voters_that_begins_with_a_snapshot_locks_the_first_release_out() {
+    let restored = LogState {
+        start_offset: Offset(5),
+        ..log_state(&[], 5)
+    };
+    let mut voter = knowing(
+        Replica::start(config(1, &[1, 2, 3]), 1, None, restored),
+        0,
+        0,
+    );
+    assert_eq!(store(&mut voter).expect("a write").log_version, Some(1));
+    assert_eq!(store(&mut voter), None);
+}
+
+#[test]
+fn voter_says_that_it_has_a_version_only_after_the_write() {
+    let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
+    let wanting = Stamp {
+        wanted_version: 1,
+        ..stamp(5)
+    };
+    respond(&mut follower, Some(wanting), fetched(2, 1, Some(3)), &[]);
+    let stored = |follower: &Replica| follower.raft.stamp().expect("a stamp").stored_version;
+    assert!(follower.raft.next_history_write(follower.now).is_some());
+    follower.raft.on_history_written(follower.now, false);
+    assert_eq!((stored(&follower), store(&mut follower)), (0, None));
+    follower.elapse(1_000);
+    assert_eq!(store(&mut follower).expect("a retry").log_version, Some(1));
+    assert_eq!(stored(&follower), 1);
+}
+
+#[test]
+fn only_voter_of_a_new_history_does_not_lead_while_former_peers_call() {
+    // A history created before this start may be the one that holds the data, so its leader stays.
+    for (origin, id, role) in [
+        (0, 0, Role::Resigned),
+        (9, 0, Role::Leader),
+        (0, 6, Role::Leader),
+    ] {
+        let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
+        let stored = StoredHistory {
+            history: HistoryId { origin, id },
+            ..StoredHistory::default()
+        };
+        alone.raft.know_history(stored, 1, DRAWN);
+        alone.elapse(1);
+        store(&mut alone);
+        // An observer from another history does not make the leader resign.
+        fetch(&mut alone, 4, Some(stamp(5)));
+        assert_eq!(alone.raft.role(), Role::Leader);
+        for _ in 0..20 {
+            let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
+            send(&mut alone, Some(stamp(5)), &vote);
+            alone.elapse(1_000);
+            assert_eq!(alone.raft.role(), role);
+        }
+        for _ in 0..20 {
+            alone.elapse(1_000);
+        }
+        assert_eq!(alone.raft.role(), Role::Leader);
+    }
+}
+
+/// Node 1 considers itself an observer, but may be a voter in other replicas' logs. It must grant
+/// voter 2 a pre-vote even though no leader has announced that voter's new disk.
+#[test]
+fn observer_votes_for_a_voter_whose_disk_was_replaced() {
+    let process = |id, disk| process(key(id), start_id(disk, 1));
+    let record = record_of(&[2, 3, 4]);
+    let mut replica = Replica::voter(1, None, 3);
+    replica.act(|raft, now, out| {
+        let (election, log) = (ElectionState::default(), log_state(&[(1, 0)], 3));
+        *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
+        let stored = Holder {
+            id: 2,
+            directory_id: key(2).directory_id,
+            start: process(2, 7).start,
+        };
+        raft.identify(now, process(1, 1), &[stored]);
+        raft.on_introduced(now, 2, &process(2, 7));
+    });
+    let mut vote = pre_vote_request(2, 1, at(3, 1));
+    vote.replica = key(2);
+    let (token, request) = (RequestToken(9), Request::Vote(vote));
+    let sender = process(2, 8);
+    replica.act(|raft, now, out| raft.on_request_from(now, token, Some(&sender), &request, out));
+    let response = replica.answer(token);
+    assert!(
+        matches!(&response, Some(Response::Vote(vote)) if vote.granted),
+        "{response:?}"
+    );
+}
+
+#[test]
+fn only_voter_of_an_older_log_waits_for_observers_that_know_the_id() {
+    for (observer, id) in [(Some(stamp(5)), 5), (None, DRAWN)] {
+        let alone = Replica::start(config(1, &[1]), 1, None, log_state(&[(1, 0)], 3));
+        let mut alone = knowing(alone, 0, 0);
+        for _ in 0..6 {
+            alone.elapse(500);
+            store(&mut alone);
+            fetch(&mut alone, 4, observer);
+        }
+        assert_eq!(alone.raft.history().id, id);
+    }
+}
+
+/// Voter 2 was reformatted with static voters, and keeps raising its epoch if a peer does not
+/// support pre-votes. Those epochs must not interrupt the real voters' election.
+#[test]
+fn epochs_of_an_emptied_voter_end_no_election() {
+    let record = record_of(&[1, 2, 3]);
+    let emptied = ReplicaKey { id: 2, ..key(9) };
+    let mut replica = Replica::voter(1, None, 3);
+    replica.act(|raft, now, out| {
+        let election = ElectionState {
+            epoch: Epoch(1),
+            ..ElectionState::default()
+        };
+        let log = log_state(&[(1, 0)], 3);
+        *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
+        raft.identify(now, process(key(1), 1), &[]);
+        raft.on_introduced(now, 2, &process(emptied, 1));
+    });
+    let epoch = replica.raft.epoch();
+    let vote = VoteRequest {
+        replica: emptied,
+        ..vote_request(2, 7, at(0, 0))
+    };
+    send(&mut replica, None, &Request::Vote(vote));
+    while replica.raft.role() != Role::Prospective {
+        replica.elapse(100);
+    }
+    let (_, id, _) = (replica.take_sent().into_iter())
+        .find(|(to, _, request)| *to == 2 && matches!(request, Request::Vote(_)))
+        .expect("a pre-vote");
+    let fenced = Response::Vote(VoteResponse {
+        error: ErrorCode::FENCED_LEADER_EPOCH,
+        leader: LeaderInfo {
+            epoch: Epoch(7),
+            ..LeaderInfo::default()
+        },
+        granted: false,
+    });
+    replica.act(|raft, now, out| {
+        raft.on_stamped_response(now, (2, id), None, &fenced, &[], Vec::new(), out);
+    });
+    let state = (replica.raft.role(), replica.raft.epoch());
+    assert_eq!(state, (Role::Prospective, epoch));
+}
+
+#[test]
+fn vote_of_an_empty_log_counts_unless_the_own_log_began_under_an_older_release() {
+    for (joined_epoch, last_epoch, role) in [
+        (1, None, Role::Candidate),
+        (0, Some(Epoch(1)), Role::Candidate),
+        (0, None, Role::Prospective),
+    ] {
+        let mut replica = Replica::voter(1, None, 3);
+        let stored = StoredHistory {
+            joined_epoch: Epoch(joined_epoch),
+            ..StoredHistory::default()
+        };
+        replica.raft.know_history(stored, 0, DRAWN);
+        replica.act(|raft, now, _| {
+            raft.identify(now, process(key(1), 1), &[]);
+            raft.on_introduced(now, 2, &process(key(2), 1));
+        });
+        while replica.raft.role() != Role::Prospective {
+            replica.elapse(100);
+        }
+        let (_, id, _) = (replica.take_sent().into_iter())
+            .rfind(|(to, _, request)| *to == 2 && matches!(request, Request::Vote(_)))
+            .expect("a pre-vote");
+        let mut voter = stamp(0);
+        voter.landmarks.last_epoch = last_epoch;
+        replica.act(|raft, now, out| {
+            raft.on_stamped_response(now, (2, id), Some(voter), &granted(1), &[], Vec::new(), out);
+        });
+        assert_eq!(replica.raft.role(), role, "{joined_epoch} {last_epoch:?}");
+    }
+}
+
+#[test]
+fn only_voter_stores_its_id_before_its_first_record() {
+    let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
+    alone.raft.know_history(StoredHistory::default(), 1, DRAWN);
+    let mut stored = None;
+    alone.raft.store_first_history(alone.now, |write| {
+        stored = Some((write.content.history.id, write.needs_fsync));
+        true
+    });
+    assert_eq!(stored, Some((DRAWN, true)));
+    assert_eq!(alone.raft.history().id, DRAWN);
+}
+
+#[test]
+fn only_voter_that_was_restored_again_does_not_lead_while_voters_of_its_backup_call() {
+    let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
+    let history = |id| HistoryId { origin: 9, id };
+    let stored = StoredHistory {
+        history: history(0),
+        ..StoredHistory::default()
+    };
+    alone.raft.know_history(stored, 1, DRAWN);
+    store(&mut alone);
+    let peer = Stamp {
+        history: history(5),
+        ..stamp(5)
+    };
+    let vote = Request::Vote(pre_vote_request(2, 1, at(60, 1)));
+    send(&mut alone, Some(peer), &vote);
+    assert_eq!(alone.raft.role(), Role::Resigned);
+}
+
+#[test]
+fn empty_log_takes_records_only_after_it_has_stored_the_epoch_of_its_leader() {
+    let mut follower = knowing(Replica::voter(4, Some(2), 0), 0, 0);
+    let serve = |follower: &mut Replica| {
+        respond(follower, None, fetched(2, 4, Some(9)), &[batch(0, 3, 1)]);
+        follower.raft.log_end_offset()
+    };
+    assert_eq!(serve(&mut follower), Offset(0));
+    let write = store(&mut follower).expect("the epoch");
+    assert_eq!(
+        (write.content.joined_epoch, write.needs_fsync),
+        (Epoch(4), true)
+    );
+    assert_eq!(serve(&mut follower), Offset(3));
+}
+
+/// A wiped node reuses its old directory id, and restarts after fetching only an old part of the
+/// log that lists it as the sole voter. It must not elect itself.
+#[test]
+fn only_voter_of_a_past_before_it_joined_does_not_lead() {
+    for (joined, leads) in [(4, false), (1, true)] {
+        let mut replica = Replica::voter(1, None, 3);
+        replica.act(|raft, now, out| {
+            let election = ElectionState {
+                epoch: Epoch(4),
+                ..ElectionState::default()
+            };
+            let (log, records) = (log_state(&[(1, 0)], 3), vec![record_of(&[1])]);
+
+            let stored = StoredHistory {
+                joined_epoch: Epoch(joined),
+                ..StoredHistory::default()
+            };
+            let stored = StoredState {
+                voters: records,
+                history: Some((stored, 1, DRAWN)),
+                ..StoredState::plain(election, log)
+            };
+            *raft = Raft::open(config(1, &[]), stored, |_| false, now, out);
+        });
+        for _ in 0..20 {
+            replica.elapse(1_000);
+        }
+        assert_eq!(replica.raft.role() == Role::Leader, leads);
+    }
+}
+
+/// A voter was down while the voter set moved into the log and node 4 was added. It accepts node 4
+/// as candidate and leader only if it has already stored log version 1.
+#[test]
+fn voter_that_has_passed_the_gate_votes_for_a_voter_that_it_does_not_know() {
+    for (log_version, is_heard) in [(0, false), (1, true)] {
+        let mut voter = Replica::voter(1, None, 3);
+        voter
+            .raft
+            .know_history(StoredHistory::default(), log_version, DRAWN);
+        assert_eq!(voter.vote(vote_request(4, 3, at(9, 2))).granted, is_heard);
+        assert_eq!(voter.begin(4, 3).error.is_none(), is_heard);
+    }
+}

@@ -1,0 +1,141 @@
+//! Tests of the failure detector: how long a follower with the default timeouts waits for a silent
+//! leader before it starts an election.
+
+use crate::replica::*;
+use quorate_raft::*;
+
+/// Creates a follower of voter 2 that has received one Fetch response, carrying `stamp`, and is
+/// waiting for the next.
+///
+/// A stamp is the metadata on each Raft message that identifies the sender's log and the formats
+/// that it can read.
+fn follower(notices_silence: bool, stamp: Option<Stamp>) -> Replica {
+    let mut replica = Replica::voter(3, Some(2), 2);
+    let election = ElectionState {
+        epoch: Epoch(3),
+        leader_id: Some(2),
+        voted: None,
+    };
+    let stored = StoredState {
+        notices_silence,
+        ..StoredState::plain(election, log_state(&[(1, 0)], 2))
+    };
+    replica.done.clear();
+    replica.act(|raft, now, out| {
+        *raft = Raft::open(config(1, &[1, 2, 3]), stored, |_| true, now, out)
+    });
+    let out = respond(&mut replica, stamp, &[]);
+    replica.settle(out);
+    replica
+}
+
+fn usual() -> Replica {
+    follower(true, Some(Stamp::default()))
+}
+
+fn respond(replica: &mut Replica, stamp: Option<Stamp>, batches: &[BatchMeta]) -> Outputs {
+    let (from, id, _) = replica.take_sent().pop().unwrap();
+    let (response, mut out) = (Response::Fetch(fetched(2, 3, None)), Outputs::new());
+    replica.raft.on_stamped_response(
+        replica.now,
+        (from, id),
+        stamp,
+        &response,
+        batches,
+        Vec::new(),
+        &mut out,
+    );
+    out
+}
+
+fn respond_after(replica: &mut Replica, ms: u64) {
+    (0..ms).for_each(|_| replica.elapse(1));
+    let out = respond(replica, Some(Stamp::default()), &[]);
+    replica.settle(out);
+    assert_eq!(replica.raft.role(), Role::Follower);
+}
+
+/// Fires timers until the follower requests pre-votes, and asserts that this took `ms` plus at most
+/// 10 ms of jitter.
+#[track_caller]
+fn assert_stands_after(replica: &mut Replica, ms: u64) {
+    let began = replica.now;
+    while replica.raft.role() == Role::Follower {
+        replica.now = replica.raft.next_deadline().unwrap();
+        replica.elapse(0);
+    }
+    let waited = replica.now.ms_since(began);
+    assert!((ms..=ms + 10).contains(&waited), "{waited} ms");
+}
+
+#[test]
+fn follower_asks_for_quick_responses_and_stands_without_them() {
+    let mut replica = usual();
+    assert!(matches!(&replica.take_sent()[0].2, Request::Fetch(fetch) if fetch.max_wait_ms == 100));
+    assert_stands_after(&mut replica, 350);
+}
+
+#[test]
+fn timeout_of_an_operator_is_exact() {
+    assert_stands_after(&mut follower(false, Some(Stamp::default())), 2_000);
+}
+
+#[test]
+fn leader_that_trusts_its_lease_gets_the_whole_timeout() {
+    for stamp in [None, Some(Stamp::of_older_release(1))] {
+        assert_stands_after(&mut follower(true, stamp), 2_000);
+    }
+}
+
+#[test]
+fn late_responses_add_time_up_to_the_timeout_and_for_a_minute() {
+    let quiet = [100; 600];
+    for (delays, ms) in [
+        (vec![300], 950),
+        (vec![300, 900], 2_000),
+        ([&[300], &quiet[..]].concat(), 350),
+    ] {
+        let mut replica = usual();
+        delays
+            .iter()
+            .for_each(|ms| respond_after(&mut replica, *ms));
+        assert_stands_after(&mut replica, ms);
+    }
+}
+
+#[test]
+fn own_pause_is_no_silence() {
+    let mut replica = usual();
+    replica.elapse(1_000);
+    assert_stands_after(&mut replica, 125);
+}
+
+#[test]
+fn own_slow_disk_is_no_silence() {
+    let mut replica = usual();
+    respond(&mut replica, Some(Stamp::default()), &[batch(2, 3, 3)]);
+    assert_stands_after(&mut replica, 2_000);
+}
+
+#[test]
+fn pause_after_a_refusal_is_no_delay() {
+    let mut replica = usual();
+    let (from, id, _) = replica.take_sent().pop().unwrap();
+    let refusal = Response::Fetch(FetchResponse {
+        error: ErrorCode::INVALID_VOTER_KEY,
+        ..fetched(2, 3, None)
+    });
+    replica.act(|raft, now, out| {
+        raft.on_stamped_response(
+            now,
+            (from, id),
+            Some(Stamp::default()),
+            &refusal,
+            &[],
+            Vec::new(),
+            out,
+        )
+    });
+    respond_after(&mut replica, 600);
+    assert_stands_after(&mut replica, 350);
+}

@@ -1,0 +1,30 @@
+//! Recomputes the checksums of mutated data, so that it reaches the code behind the checksum tests.
+
+use quorate_format::{BATCH_HEADER_BYTES, MARK_BYTES, crc32c};
+
+/// The position of the CRC in a batch.
+const CRC_AT: usize = 17;
+/// The position of the first byte that a batch's CRC covers.
+const CHECKED_FROM: usize = 21;
+
+/// Recomputes the CRC of each batch, stopping at the first batch with an invalid length.
+pub(crate) fn fix_batch_crcs(bytes: &mut [u8]) {
+    let mut at = 0;
+    while let Some(head) = bytes.get(at..at + BATCH_HEADER_BYTES) {
+        let length: [u8; 4] = head[8..12].try_into().expect("4 bytes");
+        let size = (u32::from_be_bytes(length) as usize).saturating_add(12);
+        let end = at.saturating_add(size);
+        if size < BATCH_HEADER_BYTES || end > bytes.len() {
+            return;
+        }
+        let crc = crc32c(&bytes[at + CHECKED_FROM..end]);
+        bytes[at + CRC_AT..at + CHECKED_FROM].copy_from_slice(&crc.to_be_bytes());
+        at = end;
+    }
+}
+
+/// Recomputes the checksum in the last four bytes of a mark block.
+pub(crate) fn fix_mark_crc(block: &mut [u8]) {
+    let (content, crc) = block.split_at_mut(MARK_BYTES - 4);
+    crc.copy_from_slice(&crc32c(content).to_be_bytes());
+}

@@ -1,0 +1,116 @@
+//! Short scripted scenarios that test how a quorum is bootstrapped.
+//!
+//! There are three scenarios: a second quorum that lists a voter of the first by mistake (`names`),
+//! a voter that rejoins with an empty disk (`joiners`), and a backup that is restored twice
+//! (`restores`).
+//!
+//! These scenarios involve several quorums or log histories, so the main checkers, which assume a
+//! single log, do not apply. Each scenario runs on its own [`Site`](site::Site), a small simulator
+//! with crashes, message loss and clock skew.
+
+mod joiners;
+mod names;
+mod restores;
+mod site;
+mod site_iteration;
+
+use crate::checkers::Violation;
+use crate::mutant::Mutant;
+use crate::rng::Rng;
+use crate::scenario::{FirstCommand, Scenario};
+use crate::stats::Stats;
+use crate::trace::Trace;
+
+/// Runs each bootstrap scenario once, using the timeouts and the mutant of `scenario`.
+pub(crate) fn run(
+    scenario: &Scenario,
+    stats: &mut Stats,
+    trace: &mut Trace,
+) -> Result<(), Violation> {
+    let rng = &mut Rng::new(scenario.seed ^ 0xbe61_0000);
+    let plain = Scenario {
+        voters: 3,
+        observers: 0,
+        bootstrap: false,
+        lone_voter: None,
+        is_embedded: true,
+        first_command: rng.pick(&[FirstCommand::FixedVoters, FirstCommand::Start]),
+        mutant: scenario.mutant.filter(|one| one.is_bootstrap_only()),
+        ..scenario.clone()
+    };
+    names::run(&plain, rng, trace)?;
+    stats.misdirected_quorums += 1;
+    joiners::run(&plain, rng, trace)?;
+    stats.emptied_joiners += 1;
+    stats.restores += restores::run(&plain, rng, trace)?;
+    Ok(())
+}
+
+impl Mutant {
+    /// Returns whether only the bootstrap scenarios can detect this mutant.
+    pub(crate) fn is_bootstrap_only(self) -> bool {
+        matches!(
+            self,
+            Self::NameIgnored
+                | Self::JoinerVotes
+                | Self::GapIgnoresClock
+                | Self::GapOfLastLeader
+                | Self::GapNotStored
+                | Self::GapOfAnyClock
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn violation(seed: u64, mutant: Option<Mutant>) -> Option<Violation> {
+        let scenario = Scenario {
+            mutant,
+            ..Scenario::of(seed)
+        };
+        run(&scenario, &mut Stats::default(), &mut Trace::new(false)).err()
+    }
+
+    /// The bootstrap scenarios are short, so this test can afford many more seeds than full runs.
+    #[test]
+    fn quorums_begin_as_promised() {
+        // The listed seeds are regression cases.
+        for seed in (0..100).chain([
+            223,
+            1385,
+            1887,
+            2034,
+            2199,
+            500_000_072,
+            500_002_597,
+            700_002_029,
+        ]) {
+            assert_eq!(violation(seed, None), None, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn each_mistake_breaks_its_promise() {
+        let is_expected = |mutant, found: Violation| match found {
+            Violation::QuorumsMixed { .. } => mutant == Mutant::NameIgnored,
+            Violation::CommitsWithout { .. } => mutant == Mutant::JoinerVotes,
+            Violation::NumbersUsedAgain { .. } => {
+                matches!(mutant, Mutant::GapIgnoresClock | Mutant::GapOfAnyClock)
+            }
+            Violation::WrongGap { .. } => {
+                matches!(mutant, Mutant::GapOfLastLeader | Mutant::GapNotStored)
+            }
+            _ => false,
+        };
+        for mutant in Mutant::ALL
+            .into_iter()
+            .filter(|one| one.is_bootstrap_only())
+        {
+            let is_found =
+                |seed| violation(seed, Some(mutant)).is_some_and(|one| is_expected(mutant, one));
+            assert!((0..300).any(is_found), "{mutant:?} was not found");
+        }
+    }
+}

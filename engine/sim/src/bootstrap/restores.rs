@@ -1,0 +1,182 @@
+//! A scenario that restores one backup twice. The voters start at different times, and crash while
+//! they are agreeing on the offset gap that follows the restored records.
+
+use super::site::Site;
+use crate::checkers::Violation;
+use crate::clients::workload::Batches;
+use crate::rng::Rng;
+use crate::scenario::{FirstCommand, Scenario};
+use crate::trace::Trace;
+use crate::world::queue::{MS, S};
+use crate::world::setup::{
+    NodeConfig, empty_disk, first_voters, log_dir, logged_voters, voter_ids,
+};
+use quorate_format::{BatchHeader, LoggedVoters, stamp};
+use quorate_raft::{Epoch, Gap, Offset, OffsetAndEpoch, Role, ms_until_after};
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{Backup, DerivedState, Disk, GapRule, NewVoters, ProducerLimits, Restore};
+use std::path::Path;
+
+const DAY_MS: i64 = 86_400_000;
+
+const BACKUP: &str = "/backups/first";
+
+/// Runs the scenario and returns the number of restores. The second restore must not reuse offsets
+/// of the first, and must start in a later epoch.
+pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Result<u64, Violation> {
+    let commands = [
+        FirstCommand::FixedVoters,
+        FirstCommand::InitialControllers,
+        FirstCommand::Start,
+    ];
+    let first_command = rng.pick(&commands);
+    let scenario = Scenario {
+        voters: rng.pick(&[1, 2, 3, 3, 5]),
+        is_embedded: first_command == FirstCommand::FixedVoters && rng.chance(500),
+        first_command,
+        ..scenario.clone()
+    };
+    let backup = backup(rng);
+    let mut site = Site::new(scenario, rng, trace);
+    let first = restore(&mut site, 0, &backup, rng)?;
+    // Wait out the clock skew, which has the same effect as a clock that is set back.
+    site.run_for(if site.has_skew { 2 * S } else { 0 })?;
+    let second = restore(&mut site, 1, &backup, rng)?;
+    let used = site.committed[&0];
+    if second.offset < used.offset || second.epoch <= first.epoch {
+        return Err(Violation::NumbersUsedAgain {
+            used: used.offset,
+            start: second.offset,
+        });
+    }
+    Ok(2)
+}
+
+fn disk_for_backup() -> SimDisk {
+    let disk = empty_disk();
+    let made = disk.create_dir_all(Path::new("/backups"));
+    made.expect("a new disk works");
+    disk
+}
+
+/// Returns the contents of a backup file with up to four batches.
+fn backup(rng: &mut Rng) -> Vec<u8> {
+    let (disk, path) = (disk_for_backup(), Path::new(BACKUP));
+    let state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
+    let (voters, mut end) = (LoggedVoters::default(), Offset(0));
+    let begun = Backup::begin_with(&disk, path, end, "simulated", voters, (state, None), 0);
+    let (mut backup, mut batches) = (begun.expect("a new disk works"), Batches::new(rng.fork()));
+    for _ in 0..rng.below(5) {
+        let mut batch = batches.next(0, 0).batch.to_vec();
+        stamp(&mut batch, end, Epoch(3));
+        end = BatchHeader::parse(&batch).expect("a batch").end_offset();
+        backup.add(&batch).expect("a new disk works");
+    }
+    backup.finish(end).expect("a new disk works");
+    disk.content(path).expect("the backup")
+}
+
+fn restored_disk(scenario: &Scenario, backup: &[u8]) -> SimDisk {
+    let (disk, ids) = (disk_for_backup(), voter_ids(scenario));
+    disk.put(Path::new(BACKUP), backup);
+    let restore = Restore {
+        path: Path::new(BACKUP),
+        dir: &log_dir(),
+        cluster_id: None,
+        voters: match scenario.first_command {
+            FirstCommand::InitialControllers => {
+                NewVoters::Logged(logged_voters(first_voters(scenario)))
+            }
+            _ => NewVoters::Configured(&ids),
+        },
+        gap: GapRule::Clock { wall_ms: 0 },
+    };
+    restore.run(&disk, &mut drop).expect("a new disk works");
+    disk
+}
+
+/// Restores a quorum from `backup` and runs it until all voters have committed. Returns the start
+/// offset and epoch of its log.
+fn restore(
+    site: &mut Site<'_>,
+    quorum: usize,
+    backup: &[u8],
+    rng: &mut Rng,
+) -> Result<OffsetAndEpoch, Violation> {
+    let (scenario, mut hosts) = (site.scenario.clone(), Vec::new());
+    let timeout = scenario.fetch_timeout_ms() * MS;
+    for id in voter_ids(&scenario) {
+        let disk = restored_disk(&scenario, backup);
+        hosts.push(site.add(quorum, NodeConfig::new(&scenario, id, 0), disk));
+        site.start_within(hosts[hosts.len() - 1], rng.pick(&[MS, MS, S, 5 * timeout]));
+    }
+    if hosts.len() > 2 && rng.chance(200) {
+        let clocks = &mut site.hosts[rng.pick(&hosts)].node.clocks;
+        clocks.jump_wall(rng.pick(&[-DAY_MS, DAY_MS]));
+        site.has_skew = true;
+    }
+    let mut start = None;
+    site.crashes_per_mille = rng.pick(&[0, 10, 50]);
+    for _ in 0..rng.below(8) {
+        // An isolated leader may have decided on a gap that no other voter knows about.
+        let elected = |site: &Site<'_>| {
+            let mut leaders = hosts.iter().filter(|host| is_open_leader(site, **host));
+            leaders.next().copied()
+        };
+        site.run_until(2 * timeout, |site| {
+            check_start(site, &hosts, &mut start).map(|()| elected(site).is_some())
+        })?;
+        if let Some(leader) = elected(site) {
+            site.run_for(rng.below(10 * MS))?;
+            site.hosts[leader].is_cut_off = true;
+            site.run_until(2 * timeout, |site| {
+                check_start(site, &hosts, &mut start).map(|()| false)
+            })?;
+            site.hosts[leader].is_cut_off = false;
+        }
+    }
+    site.stop_faults();
+    site.await_commit(&hosts).or_else(|stuck| {
+        check_start(site, &hosts, &mut start)?;
+        Err(stuck)
+    })?;
+    check_start(site, &hosts, &mut start)?;
+    hosts.iter().for_each(|host| site.switch_off(*host));
+    Ok(start.expect("a quorum that has committed"))
+}
+
+fn is_open_leader(site: &Site<'_>, host: usize) -> bool {
+    let raft = site.raft(host);
+    raft.is_some_and(|raft| raft.role() == Role::Leader && raft.gap() == Gap::Open)
+}
+
+/// Checks that all restored logs start at the same offset, even after a restart. The start is
+/// derived from the wall clock's current second, so without clock skew no record may be appended
+/// until that second has passed.
+fn check_start(
+    site: &Site<'_>,
+    hosts: &[usize],
+    agreed: &mut Option<OffsetAndEpoch>,
+) -> Result<(), Violation> {
+    for host in hosts {
+        let Some(raft) = site.raft(*host) else {
+            continue;
+        };
+        let (node, start) = (raft.node_id(), raft.log_start());
+        let is_after_gap = start.offset > Offset(u32::MAX.into());
+        let wall_ms = site.hosts[*host].node.clocks(site.now).wall_ms;
+        let is_early = !site.has_skew
+            && raft.log_end_offset() > start.offset
+            && ms_until_after(start.epoch, wall_ms) > 0;
+        let is_wrong = match raft.gap() {
+            Gap::Settled => *agreed.get_or_insert(start) != start || !is_after_gap || is_early,
+            Gap::Open => is_after_gap,
+            Gap::Agreed => false,
+        };
+        if is_wrong {
+            let start = start.offset;
+            return Err(Violation::WrongGap { node, start });
+        }
+    }
+    Ok(())
+}

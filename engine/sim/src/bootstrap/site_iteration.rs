@@ -1,0 +1,279 @@
+//! One iteration of a node's event loop in a bootstrap scenario, and the safety checks that all
+//! these scenarios share.
+
+use super::site::{Requester, Site, Step};
+use crate::checkers::Violation;
+use crate::world::node::{Running, Task};
+use crate::world::queue::{MS, Nanos};
+use crate::world::setup::{NodeConfig, log_dir};
+use bytes::Bytes;
+use quorate_raft::{
+    Offset, OffsetAndEpoch, Peer, Raft, Request, RequestFailure, RequestId, RequestToken, Response,
+    Role,
+};
+use quorate_replica::{Now, Work};
+use quorate_storage::sim_disk::SimDisk;
+use quorate_storage::{
+    Io, write_history, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
+};
+use std::sync::Arc;
+
+/// The time between two appends.
+const APPEND_EVERY: Nanos = 300 * MS;
+
+impl Site<'_> {
+    pub(super) fn run_iteration(&mut self, host: usize, step: Step) -> Result<(), Violation> {
+        if matches!(step, Step::Timer) && self.hosts[host].wakes_at > self.now {
+            return Ok(());
+        }
+        let node = &mut self.hosts[host].node;
+        let (now, incarnation) = (node.clocks(self.now), node.incarnation);
+        let mut running = node.running.take().expect("it runs");
+        self.take_input(host, &mut running, now, step);
+        if self.hosts[host].node.disk.is_crashed() {
+            self.crash(host);
+            return Ok(());
+        }
+        running.member.finish_turn(now);
+        while let Some(work) = running.member.next_work(now) {
+            self.carry_out(host, &mut running, work)?;
+        }
+        running.member.replica.raft().check_invariants();
+        let write = running.member.replica.next_history_write(now);
+        let tasks = &mut running.background.tasks;
+        tasks.extend(write.map(Task::WriteHistory));
+        self.plan_disk(host, &mut running);
+        let own = &mut self.hosts[host];
+        let due = running.member.next_deadline();
+        let due = due.map_or(Nanos::MAX, |at| own.node.time_of(at).max(self.now + 1));
+        let due = due.min(self.now + APPEND_EVERY);
+        if due < own.wakes_at || own.wakes_at <= self.now {
+            own.wakes_at = due;
+            self.queue.push(due, (host, Some(incarnation), Step::Timer));
+        }
+        own.node.running = Some(running);
+        Ok(())
+    }
+
+    fn take_input(&mut self, host: usize, running: &mut Running, now: Now, step: Step) {
+        let (own, replica) = (&mut self.hosts[host], &mut running.member.replica);
+        match step {
+            Step::Start => unreachable!("it runs"),
+            // Also propose to a leader that has no high watermark yet. It must either reject the
+            // record or keep it.
+            Step::Timer if replica.raft().role() == Role::Leader && own.append_at <= self.now => {
+                own.append_at = self.now + APPEND_EVERY;
+                let produced = self.batches.next(0, now.wall_ms);
+                let _refused = replica.append_proposal(now, &produced.batch, produced.records);
+            }
+            Step::Timer => {}
+            Step::Disk => self.work_on_disk(host, running, now),
+            Step::Request(requester, (process, stamp), request) => {
+                self.tokens += 1;
+                self.taken.insert(self.tokens, requester);
+                let token = RequestToken(self.tokens);
+                replica.on_stamped_request(now, token, Some(&process), stamp, &request);
+            }
+            Step::Response(
+                Requester { addressed, id, .. },
+                (process, stamp),
+                response,
+                records,
+            ) => {
+                replica.on_introduced(now, addressed, &process);
+                replica.on_stamped_response(now, (addressed, id), stamp, &response, &records);
+            }
+            Step::Failed(requester, failure) => {
+                replica.on_request_failed(now, requester.addressed, requester.id, failure);
+            }
+        }
+    }
+
+    fn carry_out(
+        &mut self,
+        host: usize,
+        running: &mut Running,
+        work: Work,
+    ) -> Result<(), Violation> {
+        let (raft, background) = (running.member.replica.raft(), &mut running.background);
+        match work {
+            Work::Send(to, id, request) => self.ask(host, raft, &to, id, request),
+            Work::Respond(token, response, records) => {
+                return self.respond(host, raft, token, response, records.concat().into());
+            }
+            Work::Log(command) => running.writer.on_command(command),
+            Work::PersistElection(seq, election) => {
+                background.persist_election(seq, election, raft.has_voters_in_log());
+            }
+            Work::StoreHolders(version, _, holders) => {
+                let task = Task::StoreHolders { version, holders };
+                background.tasks.push_back(task);
+            }
+            Work::Read(id, plan) => background.tasks.push_back(Task::Read { id, plan }),
+            Work::ReadSnapshot(id, read) => {
+                background.tasks.push_back(Task::ReadSnapshot { id, read });
+            }
+            Work::Snapshot(task) => background.tasks.push_back(Task::Snapshot(task)),
+            Work::Committed(end) => return self.on_commit(host, raft, end),
+            Work::Became(role, epoch, _, reason) => {
+                let text = format_args!("becomes {role:?} in epoch {epoch}: {reason}");
+                self.trace.say(self.now, host, text);
+                let epoch = epoch.0.unsigned_abs().into();
+                (self.trace).note(self.now, host, "is in epoch {a}", epoch, role as u64);
+            }
+            Work::Conflict(what, _) => self.trace.say(self.now, host, format_args!("{what}")),
+            Work::ReadFault(error) => unreachable!("no file is damaged: {error}"),
+            Work::Answer(_) | Work::Repair(..) | Work::Check(_) | Work::Forward(_) => {
+                unreachable!("no client asks, and no file is damaged")
+            }
+        }
+        Ok(())
+    }
+
+    fn ask(&mut self, host: usize, raft: &Raft, to: &Peer, id: RequestId, request: Request) {
+        let own = &self.hosts[host].node;
+        let requester = Requester {
+            host,
+            incarnation: own.incarnation,
+            addressed: to.id,
+            id,
+        };
+        let sender = (Arc::clone(&own.process), raft.stamp());
+        let mut ports = self.hosts.iter().map(|host| host.node.address.port);
+        match ports.rposition(|port| port == to.endpoint.port) {
+            Some(to) => {
+                let step = Step::Request(requester, sender, Box::new(request));
+                self.send(host, (to, None), step);
+            }
+            None => self.send_back(
+                host,
+                requester,
+                Step::Failed(requester, RequestFailure::Refused),
+            ),
+        }
+    }
+
+    /// Sends a response, after checking that it gives no vote or record to a node of another
+    /// quorum.
+    fn respond(
+        &mut self,
+        host: usize,
+        raft: &Raft,
+        token: RequestToken,
+        mut response: Response,
+        records: Bytes,
+    ) -> Result<(), Violation> {
+        let Some(requester) = self.taken.remove(&token.0) else {
+            return Ok(());
+        };
+        let (own, other) = (&self.hosts[host], &self.hosts[requester.host]);
+        let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
+        if own.quorum != other.quorum && (is_granted || !records.is_empty()) {
+            let text = format_args!("responds to host {}: {response:?}", requester.host + 1);
+            self.trace.say(self.now, host, text);
+            let (node, other) = (own.node.id, other.node.id);
+            return Err(Violation::QuorumsMixed { node, other });
+        }
+        if let Response::FetchSnapshot(answer) = &mut response {
+            answer.bytes = records.len() as u64;
+        }
+        let sender = (Arc::clone(&own.node.process), raft.stamp());
+        let step = Step::Response(requester, sender, Box::new(response), records);
+        self.send_back(host, requester, step);
+        Ok(())
+    }
+
+    /// Records a commit, and checks that it extends the committed log of the host's quorum.
+    fn on_commit(&mut self, host: usize, raft: &Raft, end: Offset) -> Result<(), Violation> {
+        let last = raft.epochs().iter().rfind(|one| one.start_offset < end);
+        let own = OffsetAndEpoch::new(end, last.map_or(raft.log_start().epoch, |one| one.epoch));
+        let known = self.committed.entry(self.hosts[host].quorum).or_insert(own);
+        if (own.epoch, own.offset) < (known.epoch, known.offset) {
+            return Ok(());
+        }
+        let kept = raft.end_offset_for_epoch(known.epoch);
+        if kept.epoch != known.epoch || kept.offset < known.offset {
+            let (node, end) = (raft.node_id(), known.offset);
+            return Err(Violation::CommitsWithout { node, end });
+        }
+        *known = own;
+        Ok(())
+    }
+
+    /// Collects pending I/O from the log writer, and schedules a disk event if the disk is idle.
+    fn plan_disk(&mut self, host: usize, running: &mut Running) {
+        let own = &mut self.hosts[host];
+        while running.group.is_none()
+            && let Some(io) = running.writer.poll()
+        {
+            match io {
+                Io::Group(io) => running.group = Some(Box::new(io.into())),
+                Io::Job(job) => running.background.tasks.push_back(Task::Storage(job)),
+            }
+        }
+        let has_work = running.group.is_some() || !running.background.tasks.is_empty();
+        if has_work && !std::mem::replace(&mut own.is_disk_busy, true) {
+            let at = self.now + self.scenario.disk.next(&mut self.rng);
+            self.queue
+                .push(at, (host, Some(own.node.incarnation), Step::Disk));
+        }
+    }
+
+    /// Performs one pending disk operation. History writes may be reordered, because a real node
+    /// runs them on a separate thread.
+    fn work_on_disk(&mut self, host: usize, running: &mut Running, now: Now) {
+        self.hosts[host].is_disk_busy = false;
+        let tasks = &mut running.background.tasks;
+        let outcome = if let Some(group) = running.group.take() {
+            let result = group.io.run_blocking();
+            running.writer.on_group_done(group.io, result)
+        } else {
+            let is_history = |task: &Task| matches!(task, Task::WriteHistory(_));
+            if tasks.front().is_some_and(is_history) && self.rng.chance(700) {
+                tasks.rotate_left(1);
+            }
+            match tasks.pop_front().expect("work was planned") {
+                Task::Storage(job) => running.writer.on_job_done(job.run()),
+                task => {
+                    let node = &self.hosts[host].node;
+                    return run_task(task, &node.disk, &node.node_config, running, now);
+                }
+            }
+        };
+        if let Ok(Some(event)) = outcome {
+            running.member.on_log_event(now, &event);
+        }
+    }
+}
+
+/// Runs a background task and passes its result to the member. Errors are ignored because they only
+/// arise from a simulated power failure.
+fn run_task(task: Task, disk: &SimDisk, node_config: &NodeConfig, running: &mut Running, now: Now) {
+    let (member, dir) = (&mut running.member, &log_dir());
+    match task {
+        Task::Read { id, plan } => member.replica.on_read(id, plan.run(disk)),
+        Task::ReadSnapshot { id, read } => member.replica.on_read(id, read.run(disk)),
+        Task::Snapshot(task) => {
+            (member.replica).on_snapshot_done(now, task.run(disk, &mut |_| true))
+        }
+        Task::WriteHistory(write) => {
+            _ = member.on_history_written(now, write_history(disk, dir, &write));
+        }
+        Task::StoreHolders { version, holders } => {
+            let result = write_voter_holders(disk, dir, node_config.replica.directory_id, &holders);
+            _ = member.on_holders_stored(now, version, result);
+        }
+        Task::PersistElection {
+            seq,
+            election,
+            are_voters_logged,
+        } => {
+            let result = match are_voters_logged {
+                true => write_quorum_state_without_voters(disk, dir, &election),
+                false => write_quorum_state(disk, dir, &election, &node_config.voters),
+            };
+            _ = member.on_election_persisted(now, seq, result);
+        }
+        Task::Storage(_) | Task::Repair(_) => unreachable!("it is no task of the replica"),
+    }
+}

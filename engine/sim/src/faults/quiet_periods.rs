@@ -1,0 +1,109 @@
+//! Checks liveness: once transient faults stop, a healthy majority must commit.
+//!
+//! The check runs in a quiet period, called a *lull* in the trace. The network and the disks work,
+//! crashed nodes restart, and no new fault begins. Lasting faults remain: hung and dead nodes, lost
+//! disks, moved or wrong addresses, and a node with a second log history. The operator does not
+//! intervene. The quiet period ends when a leader has committed a new batch.
+
+use crate::checkers::{OpId, Violation};
+use crate::faults::plan::Phase;
+use crate::trace::Who;
+use crate::world::disk::disarm;
+use crate::world::queue::{MS, Nanos, S};
+use crate::world::{Event, FollowUp, World};
+
+/// The interval between the probe batches that test whether the leader can commit.
+const PROBE_INTERVAL: Nanos = 100 * MS;
+/// The maximum duration of a graceful shutdown and the following restart.
+const RESTART_MAX: Nanos = 7 * S;
+/// The number of election timeouts, in addition to [`RESTART_MAX`], within which a leader must
+/// commit.
+const ELECTION_TIMEOUTS_MAX: u64 = 20;
+/// The probability, per mille, that a quiet period starts by crashing the leader to force an
+/// election.
+const ELECTION_PER_MILLE: u64 = 300;
+
+impl World {
+    /// Starts a quiet period, unless one is in progress or fault injection is over.
+    pub(crate) fn begin_quiet_period(&mut self) {
+        if self.phase != Phase::Faults {
+            return;
+        }
+        let has_faults = !self.scenario.faults.is_empty();
+        if self.rng.chance(ELECTION_PER_MILLE)
+            && let Some(leader) = self.leader().filter(|_| has_faults)
+        {
+            let rng = &mut self.rng.fork();
+            self.crash_and_restart(leader, rng);
+        }
+        self.trace.note(self.now, Who::World, "a lull begins", 0, 0);
+        self.end_transient_faults();
+        self.newest_acknowledged = None;
+        self.phase = Phase::Quiet {
+            since: self.now,
+            first: self.batches.next_op(),
+        };
+        self.later(PROBE_INTERVAL, FollowUp::Probe);
+    }
+
+    /// Ends all transient faults and schedules the restart of crashed nodes.
+    pub(crate) fn end_transient_faults(&mut self) {
+        self.network.heal();
+        if !self.is_stray_lasting() {
+            self.stop_stray();
+        }
+        for node in 0..self.scenario.nodes() {
+            let place = &mut self.nodes[node];
+            disarm(&place.disk);
+            (place.paused_until, place.slow_until, place.refuses_until) = (0, 0, 0);
+            self.wake(node, self.now);
+            let at = self.now + self.rng.between(MS, 100 * MS);
+            self.queue.push(at, Event::Start(node));
+        }
+    }
+
+    /// Ends the fault-free period if a new batch has been acknowledged. Otherwise sends another
+    /// probe batch, or fails if the deadline has passed.
+    ///
+    /// A missed deadline is excused if all voters that knew about the quorum's first commit are
+    /// down. The period then ends without an error.
+    pub(crate) fn probe(&mut self) -> Result<(), Violation> {
+        let Phase::Quiet { since, first } = self.phase else {
+            unreachable!("only a lull is probed");
+        };
+        if self.newest_acknowledged >= Some::<OpId>(first) {
+            self.end_quiet_period();
+            return Ok(());
+        }
+        let timeout = self.scenario.election_timeout_ms * MS;
+        if self.now > since + RESTART_MAX + ELECTION_TIMEOUTS_MAX * timeout {
+            if self.is_first_commit_unknown() {
+                self.end_quiet_period();
+                return Ok(());
+            }
+            return Err(Violation::NoCommit {
+                waited_ms: (self.now - since) / MS,
+                nodes: self.describe_nodes(),
+            });
+        }
+        if let Some(leader) = self.leader() {
+            self.send_one_batch(leader);
+        }
+        self.later(PROBE_INTERVAL, FollowUp::Probe);
+        Ok(())
+    }
+
+    fn end_quiet_period(&mut self) {
+        self.trace.note(self.now, Who::World, "the lull ends", 0, 0);
+        self.stats.lulls += 1;
+        self.phase = Phase::Faults;
+        self.end_outages();
+        self.end_second_history();
+        self.correct_addresses();
+        if self.is_last_quiet_period {
+            self.heal();
+        } else {
+            self.network.disturb();
+        }
+    }
+}

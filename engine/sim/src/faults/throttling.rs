@@ -1,0 +1,65 @@
+//! Bandwidth-limited links. The records of a response arrive packet by packet, and both ends
+//! observe the progress. Each packet uses the link's current rate.
+//!
+//! Responses within a pipelined Fetch session are not throttled, because they would have to queue
+//! behind each other.
+
+use crate::rng::Rng;
+use crate::scenario::RATE_MIN;
+use crate::world::network::ExchangeId;
+use crate::world::node::Input;
+use crate::world::queue::{MS, Nanos, S};
+use crate::world::{Event, World};
+
+/// The possible rates of a throttled link in bytes per second, both below and above [`RATE_MIN`].
+const RATES: [u64; 4] = [RATE_MIN / 4, 2 * RATE_MIN, 4 * RATE_MIN, 16 * RATE_MIN];
+
+/// The interval between packets on a throttled link.
+const PACKET_EVERY: Nanos = 10 * MS;
+
+impl World {
+    /// Throttles either the incoming or the outgoing links of a node.
+    pub(crate) fn throttle_links(&mut self, node: usize, rng: &mut Rng, until: Nanos) {
+        let (rate, is_inbound) = (rng.pick(&RATES), rng.chance(500));
+        self.stats.pauses += 1;
+        for other in 0..self.nodes.len() {
+            let (from, to) = match is_inbound {
+                true => (other, node),
+                false => (node, other),
+            };
+            self.network.throttle(from, to, until, rate);
+        }
+    }
+
+    /// Delivers the next packet of a throttled response that has `left` bytes outstanding.
+    pub(crate) fn on_packet(&mut self, token: ExchangeId, left: u64) {
+        let Some(exchange) = self.network.get_mut(token) else {
+            return;
+        };
+        let (from, to) = (exchange.from, exchange.to);
+        let (from_incarnation, to_incarnation) =
+            (exchange.from_incarnation, exchange.to_incarnation);
+        let (asked, connection) = (exchange.addressed, exchange.connection);
+        let rate = self.network.rate(self.now, to, from);
+        let packet = rate.map_or(left, |rate| left.min(rate * PACKET_EVERY / S));
+        if packet == left {
+            self.on_answer_arrives(token);
+            return;
+        }
+        let bytes = usize::try_from(packet).unwrap_or(usize::MAX);
+        if from_incarnation == self.nodes[from].incarnation {
+            let input = Input::Arriving { from: asked, bytes };
+            self.deliver(from, input);
+        }
+        if to_incarnation == Some(self.nodes[to].incarnation) {
+            let input = Input::Leaving {
+                to: from,
+                connection,
+                bytes,
+            };
+            self.deliver(to, input);
+        }
+        let event = Event::Packet(token, left - packet);
+        self.queue.push(self.now + PACKET_EVERY, event);
+    }
+}

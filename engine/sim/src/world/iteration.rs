@@ -1,0 +1,573 @@
+//! One iteration of a simulated node's event loop.
+//!
+//! An iteration drains the node's inbox into its `Member`, executes the work that the member emits,
+//! checks invariants, and starts disk I/O. Appends, truncations, commits and role changes are
+//! reported to the checkers as they are emitted. `messages.rs` carries messages between iterations.
+
+use crate::checkers::{DurableLog, Entry, Violation};
+use crate::faults::addresses::check_addresses;
+use crate::faults::voters::index_of_id;
+use crate::mutant::Mutant;
+use crate::world::node::{Input, Loss, Node, Running, Task};
+use crate::world::queue::{MS, Nanos};
+use crate::world::setup::id_of;
+use crate::world::{FollowUp, NEVER, World};
+use quorate_format::BatchHeader;
+use quorate_raft::{Epoch, Introduction, NodeId, Offset, ReplicaKey, Request, RequestToken, Role};
+use quorate_replica::Work;
+use quorate_replica::member::Stage;
+use quorate_storage::{LogCommand, LogEvent, StampedBatch, StorageError, voters_in};
+
+impl World {
+    pub(crate) fn run_iteration(&mut self, node: usize) -> Result<(), Violation> {
+        if self.nodes[node].outage.is_some() {
+            return Ok(());
+        }
+        let paused_until = self.nodes[node].paused_until;
+        if paused_until > self.now {
+            self.wake(node, paused_until);
+            return Ok(());
+        }
+        let Some(mut running) = self.nodes[node].running.take() else {
+            return Ok(());
+        };
+        self.run_member(node, &mut running)?;
+        let is_over = running.member.stage() == Stage::Done;
+        running.deadline = self.next_deadline(node, &mut running);
+        self.wakeups[node] = running.deadline.unwrap_or(NEVER).max(self.now);
+        if !running.inbox.is_empty() {
+            self.ready.push(node);
+        }
+        self.nodes[node].running = Some(running);
+        if is_over {
+            self.stop(node);
+            self.start_later(node, 50 * MS, 1_000 * MS);
+        }
+        Ok(())
+    }
+
+    fn run_member(&mut self, node: usize, running: &mut Running) -> Result<(), Violation> {
+        let now = self.nodes[node].clocks(self.now);
+        self.check_lease(node, running)?;
+        running.member.service.set_room(self.some_room());
+        while let Some(input) = running.inbox.pop_front() {
+            let moves_records = matches!(
+                input,
+                Input::Request { .. }
+                    | Input::Answer(_)
+                    | Input::GroupDone { .. }
+                    | Input::Produce(_)
+                    | Input::Agent(_)
+                    | Input::Consume { .. }
+                    | Input::Arriving { .. }
+                    | Input::Leaving { .. }
+            );
+            if !moves_records {
+                running.member.replica.needs_full_turn();
+            }
+            self.take_input(node, running, input)?;
+        }
+        self.run_agent(node, running)?;
+        // These scenarios model a pipeline depth that adapts to the round-trip time.
+        if self.scenario.fetch_pipeline_depth == 2 && self.scenario.mutant.is_none() {
+            let round_trip_us = [100, 1_000, 3_000, 900][(self.now / (300 * MS) % 4) as usize];
+            running.member.replica.on_round_trip(round_trip_us);
+        }
+        // The seeds that detect the mutants were chosen with full iterations.
+        if self.scenario.mutant.is_some() {
+            running.member.replica.needs_full_turn();
+        }
+        let is_full = running.member.end_turn(now);
+        while let Some(work) = running.member.next_work(now) {
+            self.carry_out(node, running, work)?;
+        }
+        if is_full && let Some(write) = running.member.replica.next_history_write(now) {
+            running
+                .background
+                .tasks
+                .push_back(Task::WriteHistory(write));
+        }
+        // A mutant must be detected by the checkers, not by internal assertions.
+        if self.scenario.mutant.is_none() {
+            running.member.replica.raft().check_invariants();
+        }
+        self.check_leadership(node, running)?;
+        if is_full {
+            self.check_permissions(node, running)?;
+        }
+        if running.goes_on() {
+            self.start_io(node, running);
+        }
+        Ok(())
+    }
+
+    /// Checks that a leader does not consider its lease valid after a later epoch has committed.
+    fn check_lease(&self, node: usize, running: &Running) -> Result<(), Violation> {
+        if self.is_stray(node) {
+            return Ok(());
+        }
+        let raft = running.member.replica.raft();
+        let now = self.nodes[node].clocks(self.now).instant;
+        let newest = self.checkers.committed.log().entries().last();
+        let newest = newest.map_or(Epoch(0), |batch| batch.epoch);
+        if raft.role() == Role::Leader
+            && newest > raft.epoch()
+            && self.do_leases_hold()
+            && raft.leads_for_sure(now)
+        {
+            return Err(Violation::SureButReplaced {
+                node: id_of(node),
+                epoch: raft.epoch(),
+                newest,
+            });
+        }
+        Ok(())
+    }
+
+    fn check_leadership(&mut self, node: usize, running: &Running) -> Result<(), Violation> {
+        let raft = running.member.replica.raft();
+        let others_needed = raft.voters().majority() - 1;
+        if raft.role() != Role::Leader || others_needed == 0 || self.is_stray(node) {
+            return Ok(());
+        }
+        let now = self.nodes[node].clocks(self.now).instant;
+        let timeout_ms = self.scenario.fetch_timeout_ms() * 3 / 2;
+        let (leader, epoch) = (id_of(node), raft.epoch());
+        self.checkers
+            .leaderships
+            .on_leads(now, leader, epoch, others_needed, timeout_ms)
+    }
+
+    fn next_deadline(&self, node: usize, running: &mut Running) -> Option<Nanos> {
+        let agent = running
+            .embedded
+            .as_ref()
+            .and_then(|own| own.agent.deadline(&running.member.replica));
+        let member = quorate_raft::Instant::earliest([running.member.plan_turn(), agent]);
+        // An expired deadline was just handled, so do not wake again at the same instant.
+        let member = member.map(|at| self.nodes[node].time_of(at).max(self.now + 1));
+        // A disk that failed is not tried again.
+        let room = running.full_disk_retry_at.filter(|_| running.goes_on());
+        [member, room].into_iter().flatten().min()
+    }
+
+    fn take_input(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+        input: Input,
+    ) -> Result<(), Violation> {
+        let now = self.nodes[node].clocks(self.now);
+        let replica = &mut running.member.replica;
+        match input {
+            Input::Request {
+                token,
+                sender,
+                stamp,
+                request,
+            } => {
+                // A Fetch with epoch 0 is only a discovery probe.
+                if let Request::Fetch(fetch) = &request
+                    && fetch.current_leader_epoch > Epoch(0)
+                {
+                    let leaderships = &mut self.checkers.leaderships;
+                    leaderships.on_fetch(now.instant, id_of(node), fetch.replica.id);
+                }
+                let fetching = match &request {
+                    Request::Fetch(fetch) if request.continues_session() => Some(fetch.replica.id),
+                    _ => None,
+                };
+                let before = fetching.and_then(|id| replica.raft().acknowledged_by(id));
+                let sender = sender.as_deref();
+                replica.on_stamped_request(now, RequestToken(token), sender, stamp, &request);
+                if let Some(id) = fetching {
+                    return self.check_credit(node, running, (id, sender), before);
+                }
+            }
+            Input::Forget { token } => replica.forget_request(RequestToken(token)),
+            Input::Left(process) => replica.on_sender_left(now, &process),
+            Input::Answer(exchange) => {
+                if let Some((response, records)) = &exchange.answer {
+                    let (from, id) = (exchange.addressed, exchange.id);
+                    if let Some(process) = &exchange.answering {
+                        replica.on_introduced(now, from, process);
+                    }
+                    replica.on_stamped_response(now, (from, id), exchange.stamp, response, records);
+                }
+            }
+            Input::Arriving { from, bytes } => replica.on_response_arriving(now, from, bytes),
+            Input::Leaving {
+                to,
+                connection,
+                bytes,
+            } => {
+                let leaderships = &mut self.checkers.leaderships;
+                leaderships.on_fetch(now.instant, id_of(node), id_of(to));
+                replica.on_response_leaving(now, connection, bytes);
+            }
+            Input::Failed { from, id, failure } => {
+                replica.on_request_failed(now, from, id, failure);
+            }
+            Input::GroupDone { group, result } => {
+                let outcome = running.writer.on_group_done(group.io, result);
+                if outcome.is_ok() {
+                    self.begin_flush(node, running);
+                }
+                self.on_log_outcome(node, running, outcome);
+            }
+            Input::JobDone(done) => {
+                let outcome = running.writer.on_job_done(*done);
+                self.on_log_outcome(node, running, outcome);
+            }
+            Input::Persisted { seq, result } => {
+                running.member.on_election_persisted(now, seq, result).ok();
+            }
+            Input::HistoryWritten(result) => {
+                running.member.on_history_written(now, result).ok();
+            }
+            Input::HoldersStored { version, result } => {
+                running.member.on_holders_stored(now, version, result).ok();
+            }
+            Input::ReadDone { id, result } => replica.on_read(id, result),
+            Input::Repaired(done) => {
+                let (repair, result) = *done;
+                replica.on_repaired(now, &repair, result);
+            }
+            Input::SnapshotDone(done) => replica.on_snapshot_done(now, *done),
+            Input::Produce(produced) => return self.produce(node, running, produced),
+            Input::Consume { reader, from } => return self.consume(node, running, reader, from),
+            Input::AclStep => self.step_acl_clients(node, running),
+            Input::Latest(request_id) => {
+                self.list_latest(node, running, request_id);
+                self.step_keys(node, running);
+            }
+            Input::Change(number) => self.take_change(node, running, number),
+            Input::HangUp { lane, number } => Self::hang_up(running, lane, number),
+            Input::Agent(input) => self.take_agent_input(node, running, *input),
+            Input::Shutdown => {
+                if running.member.stage() == Stage::Running {
+                    self.trace.note(self.now, node, "is asked to stop", 0, 0);
+                }
+                running.member.stop(now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a pipelined Fetch does not make the leader credit a replica with more than it
+    /// has flushed.
+    ///
+    /// Two cases are exempt because they may describe a lost disk: a late Fetch from an earlier
+    /// process, and an offset that the leader had already credited (`before`). The leader accepts a
+    /// new disk only once that is safe.
+    fn check_credit(
+        &self,
+        node: usize,
+        running: &Running,
+        (id, sender): (NodeId, Option<&Introduction>),
+        before: Option<Offset>,
+    ) -> Result<(), Violation> {
+        let raft = running.member.replica.raft();
+        let Some(acknowledged) = raft.acknowledged_by(id) else {
+            return Ok(());
+        };
+        let follower = self.nodes.iter().position(|other| other.id == id);
+        let Some(follower) = follower else {
+            return Ok(());
+        };
+        let follows = self.nodes[follower]
+            .running
+            .as_ref()
+            .is_some_and(|running| running.member.replica.raft().epoch() == raft.epoch());
+        let durable = self.checkers.logs[follower].flushed().end();
+        let Node { loss, process, .. } = &self.nodes[follower];
+        let is_of_lost_disk =
+            *loss != Loss::Nothing && sender.is_some_and(|sender| sender.start != process.start);
+        if !follows || is_of_lost_disk || acknowledged <= durable || before > Some(durable) {
+            return Ok(());
+        }
+        Err(Violation::CreditedTooMuch {
+            leader: id_of(node),
+            replica: id,
+            acknowledged,
+            durable,
+        })
+    }
+
+    fn on_log_outcome(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+        outcome: Result<Option<LogEvent>, StorageError>,
+    ) {
+        let now = self.nodes[node].clocks(self.now);
+        match outcome {
+            Ok(Some(event)) => {
+                if event == LogEvent::Closed {
+                    self.trace.note(self.now, node, "stops", 0, 0);
+                    self.stats.shutdowns += 1;
+                }
+                if let LogEvent::Truncated { generation, .. } = event
+                    && generation == running.member.replica.raft().generation()
+                {
+                    self.checkers.logs[node].on_cut_done();
+                }
+                match event {
+                    LogEvent::Replaced { .. } => self.checkers.logs[node].on_replaced(),
+                    LogEvent::Trimmed { start } => {
+                        let start = start.offset.0.unsigned_abs();
+                        self.trace
+                            .note(self.now, node, "has a log from {a} on", start, 0);
+                        self.stats.trims += 1;
+                    }
+                    _ => {}
+                }
+                running.member.on_log_event(now, &event);
+            }
+            Ok(None) => {}
+            Err(error) => {
+                self.trace
+                    .say(self.now, node, format_args!("the disk failed: {error}"));
+                running.member.fail(now);
+            }
+        }
+    }
+
+    fn carry_out(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+        work: Work,
+    ) -> Result<(), Violation> {
+        let stamp = || running.member.replica.raft().stamp();
+        match work {
+            Work::Send(to, id, request) => self.send(node, to, id, request, stamp())?,
+            Work::Respond(token, response, records) => {
+                self.respond(node, token.0, response, &records, stamp())?;
+            }
+            Work::Answer(answer) => self.on_answer(node, running, answer)?,
+            Work::Log(command) => {
+                match &command {
+                    LogCommand::Append(batch) => self.on_append(node, running, batch)?,
+                    LogCommand::Truncate {
+                        end_offset,
+                        generation,
+                    } => self.on_truncate(node, *end_offset, generation.0)?,
+                    LogCommand::Replace { at, generation, .. } => {
+                        self.on_replace(node, at.offset, generation.0);
+                    }
+                    LogCommand::Trim { .. } | LogCommand::Prove(_) | LogCommand::Close(_) => {}
+                }
+                running.writer.on_command(command);
+            }
+            Work::PersistElection(seq, election) => {
+                let are_logged = running.member.replica.raft().has_voters_in_log();
+                running
+                    .background
+                    .persist_election(seq, election, are_logged);
+                if self.scenario.mutant == Some(Mutant::VoteBeforeFlush) {
+                    let result = Ok(());
+                    running.inbox.push_back(Input::Persisted { seq, result });
+                }
+            }
+            Work::StoreHolders(version, _, holders) => {
+                let task = Task::StoreHolders { version, holders };
+                running.background.tasks.push_back(task);
+            }
+            Work::Read(id, plan) => {
+                running.background.tasks.push_back(Task::Read { id, plan });
+            }
+            Work::ReadSnapshot(id, read) => {
+                let task = Task::ReadSnapshot { id, read };
+                running.background.tasks.push_back(task);
+            }
+            Work::Snapshot(task) => {
+                self.follow_policy(node);
+                running.background.tasks.push_back(Task::Snapshot(task));
+            }
+            Work::Repair(repair, _) => {
+                running.background.tasks.push_back(Task::Repair(repair));
+            }
+            Work::Check(_) | Work::Forward(_) => {
+                unreachable!("no client needs it")
+            }
+            Work::ReadFault(error) => {
+                self.read_fault_at = Some(self.now);
+                // The node may rebuild a damaged snapshot with different contents.
+                self.checkers.states.forget_files(id_of(node));
+                self.trace
+                    .say(self.now, node, format_args!("cannot read its log: {error}"));
+            }
+            Work::Committed(high_watermark) => self.on_commit(node, running, high_watermark)?,
+            Work::Became(role, epoch, leader_id, reason) => {
+                let text = format_args!(
+                    "becomes {role:?} in epoch {epoch} (leader {leader_id:?}): {reason}"
+                );
+                self.trace.say(self.now, node, text);
+                let number = u64::from(epoch.0.unsigned_abs());
+                self.trace
+                    .note(self.now, node, "is in epoch {a}", number, role as u64);
+                if role == Role::Candidate && !self.is_stray(node) {
+                    self.checkers.votes.on_candidate(epoch);
+                }
+                if role == Role::Leader {
+                    self.on_leader(node, epoch)?;
+                }
+            }
+            Work::Conflict(what, from) => {
+                self.trace.say(
+                    self.now,
+                    node,
+                    format_args!("conflict with {from:?}: {what}"),
+                );
+                self.stats.conflicts += 1;
+            }
+        }
+        Ok(())
+    }
+
+    fn on_truncate(
+        &mut self,
+        node: usize,
+        end_offset: Offset,
+        generation: u64,
+    ) -> Result<(), Violation> {
+        let what = "cuts its log to {a}, generation {b}";
+        let end = end_offset.0.unsigned_abs();
+        self.trace.note(self.now, node, what, end, generation);
+        self.stats.truncations += 1;
+        let cut = self.checkers.logs[node].on_cut(end_offset);
+        self.voters.on_cut(node, end_offset);
+        if self.is_stray(node) {
+            return Ok(());
+        }
+        self.checkers.committed.on_cut(id_of(node), &cut)
+    }
+
+    /// Records that a snapshot of the committed log up to `end` replaces a node's log.
+    fn on_replace(&mut self, node: usize, end: Offset, generation: u64) {
+        let what = "replaces its log by a snapshot to {a}, generation {b}";
+        self.trace
+            .note(self.now, node, what, end.0.unsigned_abs(), generation);
+        let log = self.checkers.committed.log().up_to(end);
+        self.voters.on_found(node, log.entries());
+        self.checkers.logs[node].on_replace(log);
+    }
+
+    fn on_append(
+        &mut self,
+        node: usize,
+        running: &mut Running,
+        batch: &StampedBatch,
+    ) -> Result<(), Violation> {
+        let header = BatchHeader::parse(&batch.bytes).expect("a replica appends good batches");
+        let entry = Entry {
+            base: batch.base_offset,
+            end: batch.end_offset,
+            epoch: batch.epoch,
+            ..Entry::of(&header)
+        };
+        self.trace.note(
+            self.now,
+            node,
+            "appends at {a}",
+            entry.base.0.unsigned_abs(),
+            entry.content,
+        );
+        if !self.is_stray(node) {
+            self.checkers.contents.on_batch(id_of(node), entry)?;
+            if let Some(program) = &mut self.program {
+                program
+                    .batches
+                    .entry((entry.epoch, entry.base))
+                    .or_insert_with(|| batch.bytes.to_vec().into());
+            }
+        } else if self.has_second_history && running.member.replica.raft().role() != Role::Leader {
+            // The wiped node stepped down before its first commit. Stop it before it can be
+            // accepted as a voter.
+            self.later(0, FollowUp::EndSecondHistory);
+        }
+        let set = voters_in(&batch.bytes).map(|set| set.voters);
+        self.note_for_policy(entry, &header, set.as_ref().and_then(|set| set.policy));
+        if let Some(set) = set.filter(|_| !self.is_stray(node)) {
+            check_addresses(node, &set)?;
+            self.check_releases(node, &set)?;
+            self.voters.on_append(node, entry, &set);
+            if running.member.replica.raft().role() == Role::Leader {
+                self.on_voters_written(node);
+            }
+        }
+        if entry.is_control {
+            self.checkers.states.on_control(entry.content, &batch.bytes);
+            self.check_raise(running.member.replica.raft(), &batch.bytes)?;
+        }
+        self.checkers.logs[node].on_append(entry, batch.bytes.clone())?;
+        let mut asked = running.asked.values_mut();
+        if let Some(asked) = asked.find(|asked| asked.content == entry.content) {
+            asked.is_appended = true;
+        }
+        Ok(())
+    }
+
+    fn on_commit(
+        &mut self,
+        node: usize,
+        running: &Running,
+        high_watermark: Offset,
+    ) -> Result<(), Violation> {
+        if self.is_stray(node) {
+            return Ok(());
+        }
+        let raft = running.member.replica.raft();
+        let number = high_watermark.0.unsigned_abs();
+        self.trace
+            .note(self.now, node, "knows {a} to be committed", number, 0);
+        let record = raft.voters_record();
+        self.voters.are_logged |= record.is_some_and(|record| record.offset < high_watermark);
+        let checkers = &mut self.checkers;
+        let nothing = DurableLog::new(0);
+        let disk_of = |key: &ReplicaKey| {
+            let place = index_of_id(key.id);
+            // The key of a static voter has no directory id, so it can match several disks.
+            let lost = checkers.lost.iter().filter(|(lost, _)| key.matches(**lost));
+            let lost = lost
+                .map(|(_, log)| log)
+                .max_by_key(|log| log.flushed().end());
+            let own = &checkers.logs[place];
+            match key.matches(self.nodes[place].node_config.replica) {
+                // A wiped disk may have the directory id of the lost one.
+                true if own.flushed().end() < high_watermark => lost.unwrap_or(own),
+                true => own,
+                false => lost.unwrap_or(&nothing),
+            }
+        };
+        // Use the voter set from the log, because the Raft core may be one change ahead.
+        let voters = self.voters.of(node);
+        checkers.committed.on_commit(
+            id_of(node),
+            raft.epoch(),
+            high_watermark,
+            checkers.logs[node].appended(),
+            voters.iter().map(disk_of),
+        )?;
+        if raft.role() == Role::Leader {
+            let last = checkers.logs[node]
+                .appended()
+                .at(Offset(high_watermark.0 - 1));
+            checkers
+                .leaders
+                .on_commit(id_of(node), raft.epoch(), last)?;
+            self.follow_policy(node);
+        }
+        Ok(())
+    }
+
+    fn on_leader(&mut self, node: usize, epoch: Epoch) -> Result<(), Violation> {
+        if self.is_stray(node) {
+            return self.check_stray_leader(node, epoch);
+        }
+        let is_new = self.checkers.leaders.on_leader(id_of(node), epoch)?;
+        self.stats.leader_changes += u64::from(is_new);
+        Ok(())
+    }
+}

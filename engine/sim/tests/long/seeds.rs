@@ -1,0 +1,289 @@
+//! Tests that ordinary seeds pass and that every mutant is detected.
+
+#[rustfmt::skip]
+mod a60afe8;
+mod users;
+
+use quorate_sim::checkers::Violation;
+use quorate_sim::{
+    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats,
+    run, shrink,
+};
+
+/// The minimum number of seeds, kept small to bound the test time. To run more, use
+/// `cargo run --release -p quorate-sim -- --seeds N`.
+const SEEDS: u64 = 16;
+/// The maximum number of seeds. Seeds beyond [`SEEDS`] run only while some counter is still zero.
+const SEEDS_MAX: u64 = 80;
+
+/// Conformance 308, 309, 310, 311, 313, 316, 317, 318, 319, 320, 323, 324.
+#[test]
+fn seeds_do_enough_and_break_no_promise() {
+    let mut totals = Stats::default();
+    for seed in 0..SEEDS_MAX {
+        if seed >= SEEDS && unreached(&totals).is_empty() {
+            break;
+        }
+        let outcome = run(Scenario::of(seed), false);
+        if let Some(violation) = outcome.violation {
+            panic!("cargo run --release -p quorate-sim -- --seed {seed} --trace: {violation}");
+        }
+        let stats = outcome.stats;
+        assert!(stats.simulated >= 60 * S, "seed {seed}: {stats}");
+        assert!(stats.faults >= 10, "seed {seed}: {stats}");
+        // The first election does not count as a change.
+        assert!(
+            stats.leader_changes > LEADER_CHANGES_MIN,
+            "seed {seed}: {stats}"
+        );
+        let commits_wanted = COMMITS_PER_S_MIN * (stats.simulated / S);
+        assert!(stats.acknowledged >= commits_wanted, "seed {seed}: {stats}");
+        assert!(stats.lulls > 0, "seed {seed}: {stats}");
+        assert!(stats.latest_offsets > 0, "seed {seed}: {stats}");
+        assert!(stats.conditions_failed > 0, "seed {seed}: {stats}");
+        assert!(
+            stats.proposals > 1000 && stats.state_reads > 100,
+            "seed {seed}: {stats}"
+        );
+        totals += stats;
+    }
+    println!("{totals}");
+    assert_eq!(unreached(&totals), [""; 0], "{totals}");
+}
+
+/// Returns the labels of the counters that are still zero, except for known rare events.
+fn unreached(totals: &Stats) -> Vec<&'static str> {
+    // These need more seeds.
+    let rare = [
+        "batches refused by full disks",
+        "batches that came too early",
+        "repaired segments",
+        "reads refused in a long partition",
+    ];
+    let counts = totals.counts().into_iter();
+    let missing = counts.filter(|(name, count)| *count == 0 && !rare.contains(name));
+    missing.map(|(name, _)| name).collect()
+}
+
+/// Injects only partitions, so that a node runs for a long time without learning of a revoked
+/// permission.
+#[test]
+fn reads_end_in_time_on_a_node_that_is_cut_off() {
+    let is_checked = |seed: &u64| {
+        let mut scenario = Scenario {
+            voters: 3,
+            observers: 1,
+            ..Scenario::of(*seed)
+        };
+        for planned in &mut scenario.faults {
+            planned.fault = [Fault::CutOff, Fault::CutOffLeader, Fault::Split][planned.number % 3];
+        }
+        let outcome = run(scenario, false);
+        assert_eq!(outcome.violation, None, "seed {seed}");
+        outcome.stats.stale_reads_refused > 0
+    };
+    let with_rules = (3..40).step_by(4);
+    assert_eq!(with_rules.filter(is_checked).take(2).count(), 2);
+}
+
+#[test]
+fn same_seed_twice_tells_the_same_story() {
+    let hash = |seed| run(Scenario::of(seed), false).trace_hash;
+    for seed in [2, 8] {
+        assert_eq!(hash(seed), hash(seed), "seed {seed}");
+    }
+    assert_ne!(hash(8), hash(9));
+}
+
+#[test]
+fn nobody_is_elected_while_nothing_goes_wrong() {
+    // For a full hour, run `cargo run --release -p quorate-sim -- --healthy --seeds 1`.
+    let outcome = run(Scenario::healthy(4, 600 * S, false), false);
+    assert_eq!(outcome.violation, None);
+    assert_eq!(outcome.stats.leader_changes, 1, "{}", outcome.stats);
+}
+
+#[test]
+fn failing_run_is_made_smaller_and_still_fails() {
+    let scenario = Scenario {
+        voters: 5,
+        observers: 2,
+        mutant: Some(Mutant::FlushSkipped),
+        ..Scenario::of(1)
+    };
+    let violation = run(scenario.clone(), false).violation.expect("a failure");
+    let cut = shrink(&scenario, &Cut::default(), &violation);
+    let faults = cut.faults.as_ref().expect("fewer faults");
+    assert!(faults.len() < 10, "{cut}");
+    let nodes = cut.voters.unwrap_or(5) + cut.observers.unwrap_or(2);
+    assert!(nodes <= 3, "{cut}");
+    let smaller = run(scenario.cut_to(&cut), false).violation;
+    assert!(smaller.is_some(), "{cut}");
+}
+
+/// The mutants that only a rare coincidence of events exposes.
+const RARE: [Mutant; 6] = [
+    Mutant::GapNotStored,
+    Mutant::EndedSessionCounts,
+    Mutant::DeposedFetchCounts,
+    Mutant::SlowVotesIgnored,
+    Mutant::OtherVotersHeard,
+    Mutant::RepairedUncommitted,
+];
+
+/// A mutant, the fault that exposes it, and a predicate for the expected violation.
+type Pair = (Mutant, Fault, fn(&Violation) -> bool);
+
+const PAIRS: [Pair; 15] = [
+    (Mutant::CopyHeard, Fault::Stray, |_| true),
+    (Mutant::NoCheckQuorum, Fault::CutOffLeader, is_alone),
+    (Mutant::ReadNotConfirmed, Fault::RefusePort, is_stale),
+    (
+        Mutant::ChangeNotConfirmed,
+        Fault::ChangeAfterFault,
+        is_no_commit,
+    ),
+    (
+        Mutant::ObserverWaitsForEver,
+        Fault::HangAtChange,
+        is_no_commit,
+    ),
+    (Mutant::MovedVotersLost, Fault::Move, is_no_commit),
+    (
+        Mutant::UnreachedAddressCounts,
+        Fault::WrongAddress,
+        is_unreachable,
+    ),
+    (Mutant::HistoryIgnored, Fault::Wipe, is_loss),
+    (Mutant::EmptiedVoterHeard, Fault::Wipe, is_loss),
+    (Mutant::GateSkipped, Fault::OlderRelease, is_too_new),
+    (
+        Mutant::DeletionsExpireAlone,
+        Fault::Transfer,
+        is_missed_tombstone,
+    ),
+    (Mutant::FollowerExpires, Fault::MissPolicy, is_removed),
+    (Mutant::FollowerExpires, Fault::WallClockAhead, is_removed),
+    (Mutant::ClockUnchecked, Fault::WallClockAhead, is_removed),
+    (
+        Mutant::SnapshotNeverRepaired,
+        Fault::DamageSnapshot,
+        is_unrepaired,
+    ),
+];
+
+fn is_alone(found: &Violation) -> bool {
+    matches!(found, Violation::LeadsAlone { .. })
+}
+
+fn is_stale(found: &Violation) -> bool {
+    matches!(found, Violation::StaleLatestOffset { .. })
+}
+
+fn is_no_commit(found: &Violation) -> bool {
+    matches!(found, Violation::NoCommit { .. })
+}
+
+fn is_unreachable(found: &Violation) -> bool {
+    matches!(found, Violation::UnreachableAddress { .. })
+}
+
+fn is_loss(found: &Violation) -> bool {
+    use Violation::{CommittedDiffers, CommittedWithoutMajority, CutCommitted};
+    matches!(
+        found,
+        CutCommitted { .. } | CommittedDiffers { .. } | CommittedWithoutMajority { .. }
+    )
+}
+
+fn is_too_new(found: &Violation) -> bool {
+    matches!(found, Violation::FormatTooNew { .. })
+}
+
+fn is_missed_tombstone(found: &Violation) -> bool {
+    matches!(found, Violation::MissedTombstone { .. })
+}
+
+fn is_removed(found: &Violation) -> bool {
+    matches!(found, Violation::RemovedKept { .. })
+}
+
+fn is_unrepaired(found: &Violation) -> bool {
+    matches!(found, Violation::Stuck { what, .. } if what.contains("damaged snapshot"))
+}
+
+/// Injects the exposing fault more often than usual, to save time. `--mutants` uses unmodified
+/// scenarios.
+#[test]
+fn each_fault_shows_its_mistake_to_the_right_checker() {
+    for (mutant, fault, is_expected) in PAIRS {
+        let is_found = |seed: &u64| {
+            let mut scenario = Scenario {
+                mutant: Some(mutant),
+                voters: 3,
+                observers: 1,
+                tombstones_ms: 5_000,
+                snapshot_interval: 8 * 1024,
+                ..Scenario::of(*seed)
+            };
+            scenario.first_command = match mutant {
+                Mutant::HistoryIgnored => FirstCommand::Standalone,
+                Mutant::GateSkipped => FirstCommand::FixedVoters,
+                _ => FirstCommand::InitialControllers,
+            };
+            for planned in scenario.faults.iter_mut().step_by(2) {
+                planned.fault = fault;
+            }
+            run(scenario, false)
+                .violation
+                .as_ref()
+                .is_some_and(is_expected)
+        };
+        let found = (0..60).find(is_found);
+        assert!(found.is_some(), "{mutant:?} was not found");
+        println!("{mutant:?}: seed {}", found.unwrap_or_default());
+    }
+}
+
+#[test]
+fn mistakes_made_on_purpose_are_found() {
+    let is_left_out = |one: &Mutant| RARE.contains(one) || PAIRS.iter().any(|pair| pair.0 == *one);
+    for mutant in Mutant::ALL.into_iter().filter(|one| !is_left_out(one)) {
+        assert_found(mutant, 50);
+    }
+}
+
+#[test]
+fn rare_mistakes_are_found() {
+    for mutant in RARE {
+        assert_found(mutant, 3_000);
+    }
+}
+
+fn assert_found(mutant: Mutant, seeds: u64) {
+    let is_found = |seed: &u64| {
+        let scenario = Scenario {
+            mutant: Some(mutant),
+            ..Scenario::of(*seed)
+        };
+        run(scenario, false).violation.is_some()
+    };
+    let found = (0..seeds).find(is_found);
+    assert!(found.is_some(), "{mutant:?} was not found");
+    println!("{mutant:?}: seed {}", found.unwrap_or_default());
+}
+
+/// Runs seeds in which a fault precedes the first commit or corrupts a node without peers.
+#[test]
+fn operator_follows_the_manual_in_rare_cases() {
+    for seed in [
+        400_004_858,
+        400_006_739,
+        400_007_061,
+        400_007_478,
+        400_009_341,
+    ] {
+        let violation = run(Scenario::of(seed), false).violation;
+        assert!(violation.is_none(), "seed {seed}: {violation:?}");
+    }
+}

@@ -1,0 +1,99 @@
+//! Consistency checks for the access tables, used by tests and the simulator.
+//!
+//! The editor maintains these invariants at the end of every record:
+//!
+//! - The cached entry counts and encoded size match the contents, and no row is empty.
+//! - Every credential decodes, and its mechanism has a decoy for unknown users.
+//! - All credentials of a user have the same creation offset.
+//! - Every rule decodes, and no active rule is listed as retired.
+//! - A principal with a rule that allows reading a group is restricted to its allowed groups.
+//! - The resources table holds the exact numbers of cluster and topic rules.
+//!
+//! A production node never runs these checks, because its tables come from records and backups.
+
+use super::tables::{LIMITED, RETIRED_RULES, Tables, resource_row, retired_key};
+use crate::login::scram::Hash;
+use crate::node::change::{CLUSTER, TOPIC};
+use crate::node::guard::Guard;
+use crate::node::rule_ref::GROUP;
+use quorate_format::AccessTable;
+use quorate_wire::right::Operation;
+
+impl Guard {
+    /// Checks the internal consistency of the log's users and ACL rules, in both their newest and
+    /// their committed version. Intended for tests and the simulator.
+    ///
+    /// # Panics
+    /// Panics if an invariant is violated, also in release builds.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) {
+        let view = self.view.load();
+        for version in view.newest.iter().chain(&view.committed) {
+            version.read().check_invariants();
+        }
+    }
+}
+
+impl Tables<'_> {
+    /// Panics unless the tables satisfy the invariants listed in the module documentation.
+    pub(super) fn check_invariants(self) {
+        self.check_sizes();
+        self.check_users();
+        self.check_rules();
+    }
+
+    fn check_sizes(self) {
+        for table in AccessTable::ALL {
+            let mut entries = 0;
+            for (_, row) in self.0.rows(table) {
+                assert!(!row.is_empty(), "an empty row was not removed");
+                entries += row.len();
+            }
+            assert_eq!(self.0.entry_count(table), entries, "wrong entry count");
+        }
+        assert_eq!(self.0.bytes(), self.0.encode().len(), "wrong encoded size");
+    }
+
+    fn check_users(self) {
+        for (name, row) in self.0.rows(AccessTable::Users) {
+            let name = str::from_utf8(name).expect("user names are UTF-8");
+            let mut credentials = 0;
+            for hash in Hash::ALL {
+                if self.credential(name, hash).is_some() {
+                    assert!(self.decoy(hash).is_some(), "{hash:?} has no decoy");
+                    credentials += 1;
+                }
+            }
+            assert_eq!(credentials, row.len(), "{name} has a malformed credential");
+            for value in row.values() {
+                let since = value.first_chunk().copied().map(i64::from_be_bytes);
+                assert_eq!(since, self.since(name), "{name} has two creation offsets");
+            }
+        }
+    }
+
+    fn check_rules(self) {
+        let rules: Vec<_> = self.all_rules().collect();
+        let entries = self.0.entry_count(AccessTable::Rules);
+        assert_eq!(rules.len(), entries, "a rule is malformed");
+        for rule in &rules {
+            let is_retired = self.lists(RETIRED_RULES, &retired_key(rule));
+            assert!(!is_retired, "`{rule}` is both active and retired");
+            let reads = [Operation::Read, Operation::All].contains(&rule.operation);
+            if rule.resource == GROUP && !rule.is_deny && reads {
+                let is_limited = self.lists(LIMITED, rule.principal.as_bytes());
+                assert!(is_limited, "`{rule}` does not restrict its principal");
+            }
+        }
+        for resource in [CLUSTER, TOPIC] {
+            let count = rules.iter().filter(|it| it.resource == resource).count();
+            let bytes = (count as u32).to_be_bytes();
+            let row = resource_row(resource);
+            assert_eq!(
+                self.0.get(AccessTable::Resources, &row, &[]),
+                (count > 0).then_some(&bytes[..]),
+                "wrong rule count for resource type {resource}"
+            );
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Remembers the addresses of peers, so that a failover needs no name server.
+//!
+//! Followers have no links to each other until an election. The names of all voters are therefore
+//! resolved ahead of need, and again at intervals.
+//!
+//! Each new link still asks the resolver, because a restarted peer may have a new address. The link
+//! uses the last known addresses only if that lookup fails or is slow. If the name server responds
+//! that the name does not exist, the addresses are forgotten, since another host may reuse them.
+
+use super::link::LinkState;
+use super::{PeerEvent, Peers};
+use quorate_raft::{Endpoint, Instant, VoterSet};
+use quorate_ring::Ring;
+use std::collections::HashMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+/// How long links wait for a lookup before they use the last known addresses.
+const LOOKUP_WAIT_MS: u64 = 100;
+
+/// The interval between lookups of a voter whose addresses are known.
+const REFRESH_MS: u64 = 10_000;
+
+/// The interval at which new voters, and voters without a known address, are looked up.
+const CHECK_MS: u64 = 1_000;
+
+/// The lookups in progress and the results of earlier ones.
+#[derive(Default)]
+pub(super) struct Names {
+    entries: HashMap<Endpoint, Entry>,
+    /// When [`Peers::check_names`] must run next. It is never later than `fallback_at`.
+    next_check: Instant,
+    /// When the first waiting link stops waiting for its lookup.
+    fallback_at: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Entry {
+    addresses: Vec<SocketAddr>,
+    /// When the latest lookup began.
+    asked_at: Instant,
+    is_pending: bool,
+}
+
+impl Names {
+    /// Records the result of a lookup, and returns the addresses to connect to.
+    pub(super) fn on_result(
+        &mut self,
+        endpoint: &Endpoint,
+        result: io::Result<Vec<SocketAddr>>,
+    ) -> io::Result<Vec<SocketAddr>> {
+        let entry = self.entries.entry(endpoint.clone()).or_default();
+        entry.is_pending = false;
+        match result {
+            Ok(addresses) => entry.addresses = addresses,
+            Err(error) if entry.addresses.is_empty() || is_unknown_name(&error) => {
+                entry.addresses.clear();
+                return Err(error);
+            }
+            Err(_) => {}
+        }
+        Ok(entry.addresses.clone())
+    }
+}
+
+/// Returns whether a lookup failed with `EAI_NONAME` or `EAI_NODATA`. The standard library exposes
+/// only the text of these errors, which differs between glibc and musl.
+fn is_unknown_name(error: &io::Error) -> bool {
+    const TEXTS: [&str; 4] = [
+        "Name or service not known",
+        "No address associated with hostname",
+        "Name does not resolve",
+        "Name has no usable address",
+    ];
+    let message = error.to_string();
+    TEXTS.iter().any(|text| message.ends_with(text))
+}
+
+impl Peers {
+    /// Returns whether the loop must call [`Self::check_names`].
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn are_names_due(&self, now: Instant) -> bool {
+        now >= self.names.next_check
+    }
+
+    /// Returns when the loop must wake up for a link that is waiting for a lookup.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.names.fallback_at
+    }
+
+    /// Resolves the names of `voters` ahead of need, and connects the links whose lookup is slow.
+    #[doc(hidden)]
+    #[cold]
+    pub fn check_names(&mut self, ring: &mut Ring, now: Instant, voters: &VoterSet) {
+        self.now = now;
+        self.names.next_check = now.plus_ms(CHECK_MS);
+        self.names.fallback_at = None;
+        for index in 0..self.links.len() {
+            self.fall_back_if_slow(ring, index);
+        }
+        for voter in voters.voters() {
+            let is_name = voter.endpoint.host.parse::<IpAddr>().is_err();
+            let is_due = self.names.entries.get(&voter.endpoint).is_none_or(|entry| {
+                entry.addresses.is_empty() || now.ms_since(entry.asked_at) >= REFRESH_MS
+            });
+            if is_name && is_due && voter.key.id != self.identity.node_id {
+                self.look_up(voter.endpoint.clone());
+            }
+        }
+        // Only the names of voters are refreshed, so all other entries expire here.
+        self.names
+            .entries
+            .retain(|_, entry| entry.is_pending || now.ms_since(entry.asked_at) < REFRESH_MS);
+    }
+
+    /// Requests a lookup unless one is pending, so that lookups that hang cannot pile up.
+    pub(super) fn look_up(&mut self, endpoint: Endpoint) {
+        let entry = self.names.entries.entry(endpoint.clone()).or_default();
+        if !entry.is_pending {
+            entry.is_pending = true;
+            entry.asked_at = self.now;
+            self.events.push(PeerEvent::Resolve { endpoint });
+        }
+    }
+
+    /// Connects a link to its peer's last known addresses if the lookup has taken too long.
+    /// Otherwise, schedules a check for the time at which it will have.
+    pub(super) fn fall_back_if_slow(&mut self, ring: &mut Ring, index: usize) {
+        let names = &mut self.names;
+        let Some(entry) = self.links[index]
+            .as_ref()
+            .filter(|link| link.state == LinkState::Resolving && !link.closing)
+            .and_then(|link| names.entries.get(&link.peer.endpoint))
+            .filter(|entry| !entry.addresses.is_empty())
+        else {
+            return;
+        };
+        let due = entry.asked_at.plus_ms(LOOKUP_WAIT_MS);
+        if self.now >= due {
+            let addresses = entry.addresses.clone();
+            self.connect(ring, index, addresses);
+        } else {
+            names.next_check = names.next_check.min(due);
+            names.fallback_at = Instant::earliest([names.fallback_at, Some(due)]);
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Tracks maintenance jobs, which run one at a time, concurrently with write groups.
+
+use crate::log::derived::StateAt;
+use quorate_raft::{Offset, OffsetAndEpoch};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MaintenanceJob {
+    /// A step of preparing the next segment.
+    Spare,
+    /// Seals the previous segment and writes its indexes.
+    Finish,
+    /// Persists the current log end offset or a recovery checkpoint.
+    Note,
+    Trim,
+}
+
+/// The running maintenance job and the pending maintenance requests.
+#[derive(Debug, Default)]
+pub(super) struct Maintenance {
+    running: Option<MaintenanceJob>,
+    /// The log end offset most recently recorded in `quorate-end.tmp`.
+    pub noted_end: Offset,
+    /// Whether a request to record the log end in `quorate-end.tmp` is pending.
+    pub wants_note: bool,
+    /// The state to persist in the next recovery checkpoint, if one has been requested.
+    pub recovery_point: Option<StateAt>,
+    /// The new log start, if a request to remove old segments is pending.
+    pub start: Option<OffsetAndEpoch>,
+}
+
+impl Maintenance {
+    pub(super) fn new(noted_end: Offset) -> Self {
+        Self {
+            noted_end,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn running(&self) -> Option<MaintenanceJob> {
+        self.running
+    }
+
+    pub(super) fn begin(&mut self, job: MaintenanceJob) {
+        assert_eq!(
+            self.running.replace(job),
+            None,
+            "{job:?} beside another job"
+        );
+    }
+
+    pub(super) fn end(&mut self, job: MaintenanceJob) {
+        assert_eq!(
+            self.running.take(),
+            Some(job),
+            "a job came back that was not in flight"
+        );
+    }
+}

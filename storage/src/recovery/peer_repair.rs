@@ -1,0 +1,408 @@
+//! Repairs corruption that prevents startup, using data from other voters.
+//!
+//! The log is opened only afterwards, so the node never votes or acknowledges with fewer records
+//! than it had.
+//!
+//! - A batch is replaced by a peer's batch with the same offset and epoch. Within one history, that
+//!   pair identifies a batch.
+//! - A snapshot is replaced by any snapshot that reaches the log start.
+//! - A segment whose records the peers have trimmed is replaced by a snapshot that covers it.
+//!
+//! A repair is safe only if the end of the damaged range is known from the next segment, the marks
+//! or the clean-shutdown marker. Otherwise the node does not start.
+
+use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all};
+use crate::error::{Context, Operation, RecoveryError, StorageError};
+use crate::log::clean_shutdown::read_clean_shutdown;
+use crate::log::log_start::LogStart;
+use crate::log::recovery_point::RecoveryPoint;
+use crate::log::scan::Scanner;
+use crate::log::segment_index::{IndexedSegment, SegmentIndex};
+use crate::log::state_file::{
+    QUORUM_STATE_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
+    read_quorum_state, write_quorum_state, write_quorum_state_without_voters,
+};
+use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
+use crate::recovery::inspect::segments_of;
+use crate::recovery::marks::{Marks, any_byte, read_marks};
+use crate::recovery::snapshot::begin_replacing;
+use crate::segment::{
+    Layout, SegmentFile, TEMPORARY_SUFFIX, is_first_snapshot, is_kafkas_producers,
+    parse_segment_name, parse_snapshot_id, segment_path,
+};
+use crate::snapshot::check::check_snapshot;
+use crate::snapshot::download::{Download, DownloadError};
+use crate::snapshot::info::{SnapshotInfo, open_snapshot};
+use bytes::Bytes;
+use quorate_format::{LogIdentity, Mark};
+use quorate_raft::{ElectionState, Epoch, EpochStart, Offset, OffsetAndEpoch};
+use std::path::{Path, PathBuf};
+
+/// The upper bound on a segment's size.
+const SEGMENT_BYTES_LIMIT: u64 = i32::MAX as u64;
+
+/// A source of records and snapshots from other voters, used for repair.
+#[doc(hidden)]
+pub trait OtherCopies {
+    /// Fetches complete batches starting at offset `from`.
+    fn records(&mut self, from: Offset) -> Option<Bytes>;
+
+    /// Returns whether a voter reported that it no longer has the records last requested.
+    fn has_removed(&self) -> bool;
+
+    /// Fetches the chunk of a snapshot at byte `position`, along with the snapshot's ID and size.
+    ///
+    /// For the first chunk, any snapshot that ends at or after `end` may be chosen. For later
+    /// chunks, `end` is the exact end offset of the chosen snapshot.
+    fn snapshot(&mut self, end: Offset, position: u64) -> Option<(OffsetAndEpoch, u64, Bytes)>;
+}
+
+/// The outcome of a repair attempt.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mended {
+    /// The reported damage was repaired. The log may still be damaged elsewhere.
+    Done,
+    /// No voter supplied the missing data. A retry may succeed.
+    Lacking,
+    /// No repair is guaranteed to restore everything that the node acknowledged.
+    Unsafe,
+}
+
+/// Repairs the `damage` that `open_log` reported for `dir`. This may raise the stored epoch, so the
+/// caller must reread `quorum-state`.
+///
+/// # Errors
+/// Fails if a state file is also corrupt, or on an I/O error.
+#[doc(hidden)]
+pub fn mend_log<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    damage: &RecoveryError,
+    others: &mut dyn OtherCopies,
+) -> Result<Mended, RecoveryError> {
+    let Some(place) = place_of(damage) else {
+        return Ok(Mended::Unsafe);
+    };
+    let names = disk.list(dir).during(Operation::List, dir)?;
+    let (identity, epochs) = (
+        read_log_identity(disk, dir)?,
+        read_epoch_checkpoint(disk, dir)?,
+    );
+    // A Kafka log does not record how much was durable.
+    let is_ours = !names.iter().any(|name| is_kafkas_producers(name));
+    let (Some(identity), Some(epochs), true) = (identity, epochs, is_ours) else {
+        return Ok(Mended::Unsafe);
+    };
+    let log = Damaged {
+        disk,
+        dir,
+        identity,
+        epochs,
+        segments: segments_of(&names),
+        names,
+    };
+    match place {
+        Place::Segment(base) => log.repair_segment(base, others),
+        Place::Snapshot => {
+            let start = LogStart::read(disk, dir)?.map(|start| start.at.offset);
+            let start = start.or(log.segments.first().copied()).unwrap_or_default();
+            let loaded = log.load_snapshot(start, others)?;
+            Ok(loaded.map_or(Mended::Lacking, |_| Mended::Done))
+        }
+    }
+}
+
+/// Returns the voter sets in the readable parts of a damaged log, in no particular order.
+#[doc(hidden)]
+pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
+    let names = disk.list(dir).unwrap_or_default();
+    let point = RecoveryPoint::read(disk, dir);
+    let recovery_point = point.as_ref().map_or(0, |point| point.segments.len());
+    let stored = [read_voter_sets(disk, dir).ok(), point.map(|one| one.voters)];
+    let stored = stored.into_iter().flatten();
+    let stored = stored.filter_map(|content| VoterSets::decode(&content));
+    let mut sets: Vec<LoggedSet> = stored.flat_map(|sets| sets.sets()).collect();
+    let segments = segments_of(&names);
+    let newest = segments
+        .iter()
+        .skip(recovery_point.min(segments.len().saturating_sub(2)));
+    let segments = newest.map(|base| (segment_path(dir, *base, SegmentFile::Log), usize::MAX));
+    let snapshots = names
+        .iter()
+        .filter(|name| parse_snapshot_id(name).is_some());
+    // Kafka's snapshots name the voters after their header.
+    for (path, count) in snapshots.map(|name| (dir.join(name), 3)).chain(segments) {
+        let Ok(file) = disk.open(&path, OpenMode::Read) else {
+            continue;
+        };
+        let Ok(mut scanner) = Scanner::new(&file, 0, u64::MAX) else {
+            continue;
+        };
+        for _ in 0..count {
+            match scanner.next() {
+                Ok(Some(batch)) => sets.extend(voters_in(batch.bytes)),
+                _ => break,
+            }
+        }
+    }
+    sets
+}
+
+/// The file in which recovery found damage.
+enum Place {
+    /// The corrupt or missing segment with this base offset.
+    Segment(Offset),
+    Snapshot,
+}
+
+fn place_of(damage: &RecoveryError) -> Option<Place> {
+    let in_file = |path: &Path| {
+        let name = path.file_name()?.to_str()?;
+        match parse_segment_name(name) {
+            Some((base, SegmentFile::Log)) => Some(Place::Segment(base)),
+            _ => parse_snapshot_id(name)
+                .filter(|_| !is_first_snapshot(name))
+                .map(|_| Place::Snapshot),
+        }
+    };
+    match damage {
+        RecoveryError::Corrupt { segment, .. } => in_file(segment),
+        RecoveryError::Storage(error) if error.is_damage() => in_file(&error.path),
+        RecoveryError::MissingSnapshot { .. } => Some(Place::Snapshot),
+        RecoveryError::MissingSegment { from, .. } => Some(Place::Segment(*from)),
+        RecoveryError::EndMismatch {
+            closed_end,
+            found_end,
+            ..
+        } if found_end < closed_end => Some(Place::Segment(*found_end)),
+        _ => None,
+    }
+}
+
+/// A log written by Quorate that is too damaged to open.
+struct Damaged<'a, D> {
+    disk: &'a D,
+    dir: &'a Path,
+    identity: LogIdentity,
+    epochs: Vec<EpochStart>,
+    names: Vec<String>,
+    segments: Vec<Offset>,
+}
+
+impl<D: Disk> Damaged<'_, D> {
+    fn repair_segment(
+        &self,
+        base: Offset,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Mended, RecoveryError> {
+        let path = segment_path(self.dir, base, SegmentFile::Log);
+        let file = found(self.disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;
+        let marks = self
+            .marks(file.as_ref(), base)
+            .during(Operation::Read, &path)?;
+        let next = self.segments.iter().find(|next| **next > base).copied();
+        let closed = read_clean_shutdown(self.disk, self.dir)?.map(|clean| clean.log_end_offset);
+        let end = match (next.or(closed), &marks) {
+            (Some(end), _) => end,
+            (None, Some((mark, _))) => mark.end_offset,
+            (None, None) => return Ok(Mended::Unsafe),
+        };
+        let data_bytes = marks.as_ref().map(|(_, data_bytes)| *data_bytes);
+        let active = marks.as_ref().filter(|_| next.is_none());
+        // The newest groups may be torn, in which case no peer may have them. Repair older damage
+        // first and let the next recovery classify them.
+        let mut mended = Mended::Unsafe;
+        if let Some((mark, _)) = active {
+            mended = self.rewrite(file.as_ref(), base..mark.durable_offset, data_bytes, others)?;
+        }
+        if mended == Mended::Unsafe {
+            mended = self.rewrite(file.as_ref(), base..end, data_bytes, others)?;
+        }
+        if mended != Mended::Lacking {
+            return Ok(mended);
+        }
+        if let (Some((mark, data_bytes)), Some(file)) = (active, &file) {
+            let more = any_byte(file, mark.end_position, *data_bytes);
+            // Perhaps only the mark of these batches is lost.
+            if more.during(Operation::Read, &path)? {
+                return Ok(Mended::Lacking);
+            }
+        }
+        self.replace_by_snapshot(end, next.is_none(), others)
+    }
+
+    /// Returns the recovery metadata of a segment's latest write, and the segment's capacity in
+    /// bytes. Returns `None` if the segment is missing or has no such metadata.
+    fn marks(&self, file: Option<&D::File>, base: Offset) -> std::io::Result<Option<(Mark, u64)>> {
+        let Some(file) = file else {
+            return Ok(None);
+        };
+        let Some(layout) = Layout::of_file(file.len()?) else {
+            return Ok(None);
+        };
+        Ok(match read_marks(file, layout, Some(self.identity), base)? {
+            Marks::Of(mark, _) => {
+                let data_bytes = layout.data_bytes_before(mark.slots());
+                Some((*mark, data_bytes))
+            }
+            Marks::None | Marks::OfAnotherLog => None,
+        })
+    }
+
+    /// Rebuilds the segment for `offsets` in a temporary file, and renames it into place when
+    /// complete.
+    ///
+    /// For an unsealed segment, `data_bytes` is its capacity. The bytes after the rebuilt batches,
+    /// including the recovery metadata, are then copied unchanged.
+    fn rewrite(
+        &self,
+        old: Option<&D::File>,
+        offsets: std::ops::Range<Offset>,
+        data_bytes: Option<u64>,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Mended, StorageError> {
+        let (base, end) = (offsets.start, offsets.end);
+        let segment = IndexedSegment::sealed(base, data_bytes.unwrap_or(SEGMENT_BYTES_LIMIT));
+        let dir = self.dir.to_path_buf();
+        let index = SegmentIndex::new(dir, base, end, vec![segment], self.epochs.clone());
+        let knows_epochs = (self.epochs.first()).is_some_and(|first| first.start_offset <= base);
+        let Some(repair) = index.repair(base, end).filter(|_| knows_epochs) else {
+            return Ok(Mended::Unsafe);
+        };
+        let path = segment_path(self.dir, base, SegmentFile::Log);
+        let mut part = path.clone().into_os_string();
+        part.push(TEMPORARY_SUFFIX);
+        let part = PathBuf::from(part);
+        let new = self.disk.open(&part, OpenMode::Create);
+        let new = new.during(Operation::Open, &part)?;
+        let mut write = || {
+            let old = old.unwrap_or(&new);
+            let walked = repair.walk_batches(
+                old,
+                &path,
+                &mut |from| others.records(from),
+                &mut |batch, at, _| write_all(&new, batch, at).during(Operation::Write, &part),
+            )?;
+            let old_bytes = old.len().during(Operation::Read, &path)?;
+            let has_surplus = data_bytes.is_none() && old_bytes > walked.position;
+            if walked.next != end {
+                return Ok(Mended::Lacking);
+            } else if walked.fetched == 0 && !has_surplus {
+                return Ok(Mended::Unsafe);
+            }
+            if data_bytes.is_some() {
+                copy_rest(old, &new, walked.position).during(Operation::Write, &part)?;
+            }
+            new.sync_all().during(Operation::Flush, &part)?;
+            let renamed = self.disk.rename(&part, &path);
+            renamed.during(Operation::Rename, &path)?;
+            let synced = self.disk.sync_dir(self.dir);
+            synced.during(Operation::FlushDir, self.dir)?;
+            Ok(Mended::Done)
+        };
+        let mended = write();
+        if !matches!(mended, Ok(Mended::Done)) {
+            // If this fails, the next startup removes the file.
+            let _ = self.disk.remove(&part);
+        }
+        mended
+    }
+
+    /// Discards the log before `end`, if a local or downloaded snapshot covers it.
+    fn replace_by_snapshot(
+        &self,
+        end: Offset,
+        is_log_end: bool,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Mended, RecoveryError> {
+        let reaches = |name: &&String| parse_snapshot_id(name).is_some_and(|id| id.offset >= end);
+        let own = self.names.iter().rev().filter(reaches).find_map(|name| {
+            let path = self.dir.join(name);
+            check_snapshot(self.disk, &path).ok()?;
+            open_snapshot(self.disk, &path).ok()
+        });
+        let snapshot = match own {
+            None if others.has_removed() => self.load_snapshot(end, others)?,
+            own => own,
+        };
+        let Some(snapshot) = snapshot else {
+            return Ok(Mended::Lacking);
+        };
+        let last = self.epochs.iter().rfind(|entry| entry.start_offset < end);
+        match last.filter(|_| !is_log_end) {
+            Some(last) => {
+                let (offset, epoch) = (end, last.epoch);
+                let start = LogStart {
+                    at: OffsetAndEpoch { offset, epoch },
+                    is_replacing: false,
+                };
+                start.write(self.disk, self.dir)?;
+            }
+            None => begin_replacing(self.disk, self.dir, self.identity, &snapshot)?,
+        }
+        Ok(Mended::Done)
+    }
+
+    /// Downloads a snapshot that ends at or after `end` from another voter.
+    fn load_snapshot(
+        &self,
+        end: Offset,
+        others: &mut dyn OtherCopies,
+    ) -> Result<Option<SnapshotInfo>, RecoveryError> {
+        let first = others.snapshot(end, 0);
+        let Some((id, size, mut piece)) = first.filter(|(id, ..)| id.offset >= end) else {
+            return Ok(None);
+        };
+        self.raise_epoch(id.epoch)?;
+        let mut download = Download::new(self.dir, id);
+        let loaded = loop {
+            match download.store(self.disk, &piece, size) {
+                Ok(Some(snapshot)) => return Ok(Some(snapshot)),
+                Ok(None) => {}
+                Err(DownloadError::Damaged(_)) => break Ok(None),
+                Err(DownloadError::Storage(error)) => break Err(error.into()),
+            }
+            match others.snapshot(id.offset, download.stored()) {
+                Some(next) if (next.0, next.1) == (id, size) && !next.2.is_empty() => {
+                    piece = next.2
+                }
+                _ => break Ok(None),
+            }
+        };
+        Download::remove_unfinished(self.disk, self.dir)?;
+        loaded
+    }
+
+    /// Raises the epoch in `quorum-state` to `epoch`, because the log must never be ahead of it.
+    fn raise_epoch(&self, epoch: Epoch) -> Result<(), RecoveryError> {
+        let (disk, dir) = (self.disk, self.dir);
+        if read_quorum_state(disk, dir)?.is_none_or(|stored| stored.epoch >= epoch) {
+            return Ok(());
+        }
+        let election = ElectionState {
+            epoch,
+            ..ElectionState::default()
+        };
+        let written = match log_names_voters(disk, dir)? {
+            true => write_quorum_state_without_voters(disk, dir, &election),
+            false => write_quorum_state(disk, dir, &election, &[]),
+        };
+        Ok(written.during(Operation::WriteStateFile, &dir.join(QUORUM_STATE_NAME))?)
+    }
+}
+
+/// Copies the bytes from `position` on.
+fn copy_rest<F: DiskFile>(from: &F, to: &F, mut position: u64) -> std::io::Result<()> {
+    let mut piece = vec![0; 1024 * 1024];
+    loop {
+        match read_full(from, &mut piece, position)? {
+            0 => return Ok(()),
+            count => {
+                write_all(to, &piece[..count], position)?;
+                position += count as u64;
+            }
+        }
+    }
+}

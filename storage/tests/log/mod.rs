@@ -1,0 +1,16 @@
+//! Integration tests that write, read, close, corrupt and reopen the log. They share one test
+//! binary to save link time.
+
+mod clean_open;
+mod data_dir;
+mod decoders;
+mod full_disk;
+mod mending;
+mod reading_back;
+mod reads;
+mod recovery;
+mod recovery_point;
+mod snapshots;
+mod verify;
+mod voter_sets;
+mod writer;

@@ -1,0 +1,5 @@
+//! The quick tests of the log, including a sample of simulated crashes.
+
+mod common;
+mod crash;
+mod log;
