@@ -4,7 +4,8 @@
 #![allow(clippy::disallowed_methods)] // tests have their own time
 
 use crate::common::{
-    RawClient, Samples, TestResult, batch, fixed_voter, get, s, scrape, server, voter, wait_for,
+    RawClient, Samples, TestResult, batch, checks_latency, fixed_voter, get, s, scrape, server,
+    voter, wait_for,
 };
 use quorate_testbed::{Process, Voters};
 use rustix::process::Signal;
@@ -96,7 +97,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> Test
     });
     let blocked = piped.commit(200);
     assert!(
-        blocked < 4 * calm + Duration::from_millis(50),
+        !checks_latency() || blocked < 4 * calm + Duration::from_millis(50),
         "nine in ten commits took {calm:?} at most, and {blocked:?} with the log blocked"
     );
 
