@@ -82,6 +82,9 @@ struct Row {
     /// The number of user-space instructions per commit.
     instructions: Option<f64>,
     allocations: Option<f64>,
+    /// The allocations that one more commit adds. `allocations` also includes those of timers,
+    /// whose number per commit rises on a slow machine.
+    marginal_allocations: Option<f64>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
@@ -160,6 +163,7 @@ fn count(setup: &Setup<'_>, arguments: &Arguments) -> Result<Vec<Row>, Box<dyn E
             all_calls: None,
             instructions: None,
             allocations: None,
+            marginal_allocations: None,
         })
     });
     let mut rows = rows.collect::<Result<Vec<_>, Box<dyn Error>>>()?;
@@ -244,26 +248,32 @@ fn profile(
     let mut load = Load::new(&quorum, arguments)?;
     order("zero")?;
     let commits = load.run()?;
+    // A dump also resets the counters, so the second dump covers only the slow run.
+    order("dump")?;
+    let fewer_commits = load.run_slowly()?;
     order("dump")?;
     for (row, process) in rows.iter_mut().zip(processes) {
-        let mut files = fs::read_dir(dir)?.flatten().filter(|file| {
-            file.file_name()
-                .to_string_lossy()
-                .starts_with(&format!("{process}."))
-        });
-        let of_raft = |file: fs::DirEntry| {
-            fs::read_to_string(file.path()).ok().filter(|text| {
-                text.contains("quorate_replica::replica") || text.contains("RaftLoop")
-            })
-        };
-        let text = files
-            .find_map(of_raft)
-            .ok_or("callgrind wrote no profile of the raft thread")?;
-        row.instructions = Some(number_after(&text, "totals:")? / commits);
-        row.allocations = Some(allocations(&text) / commits);
-        fs::write(dir.join(row.role), text)?;
+        let busy = raft_thread_profile(dir, process, 1)?;
+        let slow = raft_thread_profile(dir, process, 2)?;
+        row.instructions = Some(number_after(&busy, "totals:")? / commits);
+        row.allocations = Some(allocations(&busy) / commits);
+        row.marginal_allocations = (commits > fewer_commits)
+            .then(|| (allocations(&busy) - allocations(&slow)) / (commits - fewer_commits));
+        fs::write(dir.join(row.role), busy)?;
     }
     Ok(())
+}
+
+/// Reads the raft thread's profile from one dump of a process. Callgrind numbers the dumps from 1
+/// and names their files `PROCESS.DUMP-THREAD`.
+fn raft_thread_profile(dir: &Path, process: u32, dump: u32) -> Result<String, Box<dyn Error>> {
+    let prefix = format!("{process}.{dump}-");
+    let profile = fs::read_dir(dir)?
+        .flatten()
+        .filter(|file| file.file_name().to_string_lossy().starts_with(&prefix))
+        .filter_map(|file| fs::read_to_string(file.path()).ok())
+        .find(|text| text.contains("quorate_replica::replica") || text.contains("RaftLoop"));
+    Ok(profile.ok_or("callgrind wrote no profile of the raft thread")?)
 }
 
 /// Returns the number of allocator calls in a callgrind profile.

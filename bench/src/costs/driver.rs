@@ -9,6 +9,7 @@ use crate::failover::writers::{committed, open};
 use crate::quorum::Quorum;
 use std::error::Error;
 use std::net::TcpStream;
+use std::thread;
 use std::time::Instant;
 
 /// A producer and its consumers. They connect in advance, so that connection setup is not counted.
@@ -39,9 +40,21 @@ impl Load {
 
     /// Runs the load for the configured duration and returns the number of commits.
     pub(super) fn run(&mut self) -> Result<f64, Box<dyn Error>> {
+        self.run_with_pauses(0)
+    }
+
+    /// Like [`Self::run`], at about a fifth of the rate.
+    pub(super) fn run_slowly(&mut self) -> Result<f64, Box<dyn Error>> {
+        self.run_with_pauses(4)
+    }
+
+    /// Pauses after each commit for `factor` times as long as the commit took.
+    fn run_with_pauses(&mut self, factor: u32) -> Result<f64, Box<dyn Error>> {
         let (start, mut commits) = (Instant::now(), 0.0);
         while start.elapsed().as_secs_f64() < self.seconds {
+            let sent = Instant::now();
             self.commit()?;
+            thread::sleep(sent.elapsed() * factor);
             commits += f64::from(self.in_flight);
         }
         Ok(commits)

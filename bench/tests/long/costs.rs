@@ -15,10 +15,10 @@ fn bench(arguments: &str) -> Value {
 fn commit_takes_no_more_calls_and_allocations() {
     let rows = bench("costs --seconds 3 --set controller.quorum.fetch.timeout.ms=2000");
     // The limits allow a fraction for timers and periodic requests between nodes.
-    for (role, calls, allocations) in [(0, 5.7, 0.95), (1, 3.7, 0.95)] {
+    for (role, calls) in [(0, 5.7), (1, 3.7)] {
         let count = |key: &str| rows[role][key].as_f64().expect("valgrind is installed");
         assert!((1.0..calls).contains(&count("calls")), "{rows}");
-        assert!((0.0..allocations).contains(&count("allocations")), "{rows}");
+        assert!(count("marginal_allocations") < 0.8, "{rows}");
     }
 }
 
