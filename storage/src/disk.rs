@@ -9,6 +9,7 @@ pub(crate) mod file_disk;
 pub(crate) mod replace;
 pub(crate) mod reserve;
 pub mod sim_disk;
+pub(crate) mod standby;
 pub(crate) mod trial_dir;
 
 use std::path::Path;
@@ -81,6 +82,22 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// # Errors
     /// Returns any I/O error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+
+    /// Atomically exchanges the names of two files in the same directory. The exchange is durable
+    /// after [`Disk::sync_dir`].
+    ///
+    /// # Errors
+    /// Returns any I/O error, or `Unsupported` if the file system cannot exchange files.
+    #[doc(hidden)]
+    fn exchange(&self, _one: &Path, _other: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Returns the free space of the volume that holds the given directory, if it is known.
+    #[doc(hidden)]
+    fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
 
     /// Removes a file. Durable after [`Disk::sync_dir`].
     ///

@@ -4,7 +4,9 @@
 use crate::disk::data_dir::{direct_alignment, fits_blocks};
 use crate::disk::{Disk, DiskFile, OpenMode};
 use quorate_ring::Mapped;
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fcntl_getfl, fcntl_setfl};
+use rustix::fs::{
+    Advice, CWD, FallocateFlags, OFlags, RenameFlags, fadvise, fcntl_getfl, fcntl_setfl,
+};
 use rustix::io::{Errno, retry_on_intr};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -104,6 +106,21 @@ impl Disk for FileDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         std::fs::rename(from, to)
+    }
+
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        match rustix::fs::renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE) {
+            Err(Errno::INVAL) => Err(io::ErrorKind::Unsupported.into()),
+            exchanged => Ok(exchanged?),
+        }
+    }
+
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        // Some FUSE file systems report zero for all sizes.
+        let volume = rustix::fs::statvfs(dir)
+            .ok()
+            .filter(|volume| volume.f_blocks > 0)?;
+        Some(volume.f_bavail.saturating_mul(volume.f_frsize))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

@@ -1,12 +1,13 @@
 //! Reserves disk space for state files, so that votes and new epochs can be stored on a full disk.
 //!
-//! When a write runs out of space, the reserve file is deleted, the write is retried, and the
-//! reserve is recreated as large as possible. Voting stalls only if another process takes the freed
-//! space. If the reserve is gone, the space reserved for the next snapshot is used.
+//! When a write runs out of space, the file's standby is used if it has one (`standby.rs`).
+//! Otherwise the reserve file is deleted, the write is retried, and the reserve is recreated as
+//! large as possible. That fails if another process takes the freed space first. If the reserve is
+//! gone, the space reserved for the next snapshot is used.
 
 use crate::disk::dir_mutex::{DirGuard, DirMutex};
 use crate::disk::replace::{is_no_room, replace_file, write_synced};
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, found, standby, write_all};
 use crate::segment::BLOCK_BYTES;
 use std::io;
 use std::path::Path;
@@ -45,14 +46,24 @@ pub(crate) fn write_file_atomically<D: Disk>(
     name: &str,
     content: &[u8],
 ) -> io::Result<()> {
-    let mut alone = None;
-    replace_file(disk, &dir.join(name), |temporary| {
-        let mut written = write_synced(disk, temporary, content);
-        if written.as_ref().is_err_and(is_no_room) {
-            alone = Some(lock(dir));
-            // The thread that took the room may have given it back.
-            written = write_synced(disk, temporary, content);
+    let path = dir.join(name);
+    match replace_file(disk, &path, |temporary| {
+        write_synced(disk, temporary, content)
+    }) {
+        Ok(()) => {
+            standby::keep_room(disk, dir, name, content.len() as u64);
+            return Ok(());
         }
+        Err(error) if is_no_room(&error) => {}
+        Err(error) => return Err(error),
+    }
+    if standby::replace(disk, dir, name, content)? {
+        return Ok(());
+    }
+    let _alone = lock(dir);
+    replace_file(disk, &path, |temporary| {
+        // The thread that took the room may have given it back.
+        let mut written = write_synced(disk, temporary, content);
         for kept in [RESERVE_NAME, SNAPSHOT_ROOM_NAME] {
             let is_needed = written.as_ref().is_err_and(is_no_room);
             if is_needed && found(disk.remove(&dir.join(kept)))?.is_some() {
@@ -61,10 +72,8 @@ pub(crate) fn write_file_atomically<D: Disk>(
         }
         written
     })?;
-    if alone.is_some() {
-        // Without it the next file may find no room, which is told then.
-        let _ = make(disk, dir);
-    }
+    // If this fails, the next write that needs the reserve reports the full disk.
+    let _ = make(disk, dir);
     Ok(())
 }
 

@@ -361,6 +361,24 @@ impl Disk for SimDisk {
         state.check_alive()
     }
 
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        let mut state = self.state();
+        state.begin_change()?;
+        state
+            .find(one)
+            .and(state.find(other))
+            .ok_or_else(not_found)?;
+        let ((dir, one), (other_dir, other)) = (split(one), split(other));
+        assert_eq!(dir, other_dir, "an exchange stays in its directory");
+        state.dir(&dir)?.change(DirChange::Exchange(one, other));
+        state.check_alive()
+    }
+
+    fn free_bytes(&self, _: &Path) -> Option<u64> {
+        let room = self.state().faults.room?;
+        Some(room.saturating_sub(self.used_room()))
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
         let (dir, name) = split(path);
@@ -482,7 +500,11 @@ impl DiskFile for SimFile {
                 return Ok(taken);
             }
         }
-        let growth = (at + taken).saturating_sub(state.inodes[&self.inode].live.len());
+        let allocated = state.inodes[&self.inode]
+            .live
+            .len()
+            .next_multiple_of(BLOCK_BYTES);
+        let growth = (at + taken).saturating_sub(allocated);
         if growth > 0 {
             state.check_room(growth)?;
         }

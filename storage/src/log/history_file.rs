@@ -144,7 +144,11 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
         mark(disk, dir, JOINED_NAME, write.content.knows_of_quorum)?;
         if write.content.name != 0 {
             let content = encode_name(write.content.name);
-            write_file_atomically(disk, dir, NAME_FILE, content.as_bytes())?;
+            match read_name(disk, dir) {
+                // Writing the same name again would fail on a full disk.
+                Ok(stored) if stored == write.content.name => disk.sync_dir(dir)?,
+                _ => write_file_atomically(disk, dir, NAME_FILE, content.as_bytes())?,
+            }
         }
         mark(disk, dir, NEWCOMER_NAME, write.content.is_newcomer)?;
     }

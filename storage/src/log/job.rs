@@ -8,6 +8,7 @@ use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, manifest, write_clean_shutdown};
 use crate::log::derived::StateAt;
+use crate::log::in_place::{InPlace, OpenSegment, may_lack_room};
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::{RecoveryPointPlan, lengths_if_all_there};
@@ -39,6 +40,8 @@ pub(crate) enum Kind<D: Disk> {
     Roll(Offset),
     /// Truncates the end of the log.
     Truncate(Truncate<D>),
+    /// Truncates the log within the active segment, which stays active because the disk is full.
+    TruncateInPlace(InPlace, Generation),
     /// Records where a new epoch starts, before its first batch is written.
     WriteEpochCheckpoint(Vec<EpochStart>),
     /// Records in `quorate-log` that the log stores its voter set, before the first voters batch is
@@ -81,6 +84,8 @@ pub(crate) struct Close<D: Disk> {
     pub at: SealAt<D::File>,
     /// Earlier segments that still need sealing and indexing.
     pub unfinished: Vec<Unfinished<D::File>>,
+    /// Whether the writer has found no space for its next segment or for a file.
+    pub is_disk_full: bool,
     /// The indexes of the active segment.
     pub indexes: IndexFiles,
     pub end_offset: Offset,
@@ -116,8 +121,8 @@ pub(crate) enum Done<D: Disk> {
     Truncated {
         end_offset: Offset,
         generation: Generation,
-        /// The new active segment, if the old one was sealed.
-        active: Option<Spare<D::File>>,
+        /// The active segment, if anything on disk was truncated.
+        active: Option<OpenSegment<D::File>>,
         /// The truncated segment, whose indexes need rewriting. `None` if no partial segment
         /// remains.
         unfinished: Option<Unfinished<D::File>>,
@@ -193,6 +198,7 @@ impl<D: Disk> Job<D> {
         match self.kind {
             Kind::Roll(_) => "roll",
             Kind::Truncate(_) => "truncate",
+            Kind::TruncateInPlace(..) => "truncate in place",
             Kind::WriteEpochCheckpoint(_) => "write epoch checkpoint",
             Kind::NameVoters(_) => "note that the log names the voters",
             Kind::PrepareSpare(..) => "prepare segment",
@@ -212,6 +218,14 @@ impl<D: Disk> Job<D> {
         let result = match self.kind {
             Kind::Roll(base) => roll(disk, dir, base).map(|()| Done::Rolled),
             Kind::Truncate(truncate) => truncate.run(disk, dir),
+            Kind::TruncateInPlace(in_place, generation) => {
+                in_place.run(disk, dir).map(|active| Done::Truncated {
+                    end_offset: in_place.end.offset,
+                    generation,
+                    active: Some(active),
+                    unfinished: None,
+                })
+            }
             Kind::WriteEpochCheckpoint(epochs) => {
                 let written = write_epoch_checkpoint(disk, dir, &epochs)
                     .map(|()| Done::EpochCheckpointWritten(epochs));
@@ -274,7 +288,7 @@ fn or_undone<D: Disk>(
 }
 
 /// Converts an out-of-space error into `None`.
-fn if_room<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
+pub(crate) fn if_room<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
     match result {
         Err(error) if error.is_no_room() => Ok(None),
         result => result.map(Some),
@@ -292,7 +306,9 @@ impl<D: Disk> Truncate<D> {
         Ok(Done::Truncated {
             end_offset: self.end_offset,
             generation: self.generation,
-            active: self.spare,
+            active: self
+                .spare
+                .map(|spare| OpenSegment::empty(self.end_offset, spare, self.index_interval_bytes)),
             unfinished,
         })
     }
@@ -381,6 +397,11 @@ impl<D: Disk> Close<D> {
     /// Seals the log and writes the clean-shutdown marker. If the disk has no space for the marker,
     /// it is skipped and the next startup scans the log.
     fn run(mut self, disk: &D, dir: &Path) -> Result<Done<D>, StorageError> {
+        if self.is_disk_full || may_lack_room(disk, dir, 0) {
+            // Leave the segment active, because the next startup may find no space for another one.
+            KnownEnd::writing(self.end_offset, self.at.segment).write(disk, dir)?;
+            return Ok(Done::Closed);
+        }
         KnownEnd::sealing(self.end_offset).write(disk, dir)?;
         for segment in &self.unfinished {
             segment.seal(dir)?;
@@ -391,7 +412,7 @@ impl<D: Disk> Close<D> {
         }
         // This may be slow and only speeds up the next startup, so it comes last.
         if let Some(spare) = self.spare.take() {
-            let _ = spare.finish(disk, dir);
+            if_room(spare.finish(disk, dir))?;
         }
         Ok(Done::Closed)
     }

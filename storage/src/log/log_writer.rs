@@ -41,6 +41,7 @@ use crate::log::command::{LogCommand, StampedBatch};
 use crate::log::config::LogConfig;
 use crate::log::derived::StateAt;
 use crate::log::events::{Flushed, LogEvent, WriterStats};
+use crate::log::in_place::OpenSegment;
 use crate::log::job::Job;
 use crate::log::seal::Unfinished;
 use crate::log::spare::{Spare, SpareInProgress};
@@ -121,13 +122,15 @@ pub(crate) struct WriterStart<D: Disk> {
     pub disk: D,
     pub config: LogConfig,
     pub identity: LogIdentity,
-    /// Base offsets of all segments, ascending; the last is the active one and empty.
+    /// Base offsets of all segments, ascending; the last is the active one.
     pub segments: Vec<Offset>,
-    pub active: Spare<D::File>,
+    pub active: OpenSegment<D::File>,
+    /// The previous segment, if the disk had no space for its indexes.
+    pub unfinished: Option<Unfinished<D::File>>,
     pub epochs: Vec<EpochStart>,
     /// Where the log begins, and the epoch of the record before it.
     pub start: OffsetAndEpoch,
-    pub end_epoch: Epoch,
+    pub end: OffsetAndEpoch,
     pub voter_sets: VoterSets,
     /// Whether `quorate-log` declares that the log stores its voter set.
     pub names_voters: bool,
@@ -179,19 +182,18 @@ pub struct LogWriter<D: Disk> {
 
 impl<D: Disk> LogWriter<D> {
     pub(crate) fn new(start: WriterStart<D>) -> Self {
-        let base = *start.segments.last().expect("a log has an active segment");
-        let end = OffsetAndEpoch::new(base, start.end_epoch);
+        let end = start.end;
         let layout = Layout::for_data(start.config.segment_bytes);
         let buffers = GroupBuffers::new(start.config.group_bytes_max);
         Self {
-            active: Active::begin(base, start.active, start.config.index_interval_bytes),
+            active: Active::new(start.active),
             disk: start.disk,
             config: start.config,
             identity: start.identity,
             start: start.start,
             segments: start.segments,
             spare: SpareState::Preparing(SpareInProgress::new(layout, start.identity)),
-            unfinished: None,
+            unfinished: start.unfinished,
 
             is_renaming: false,
             unnamed: None,
@@ -563,6 +565,10 @@ impl<D: Disk> LogWriter<D> {
 
     fn begin_active(&self, base: Offset, spare: Spare<D::File>) -> Active<D> {
         assert_eq!(self.filling.batches(), 0, "batches for the old segment");
-        Active::begin(base, spare, self.config.index_interval_bytes)
+        Active::new(OpenSegment::empty(
+            base,
+            spare,
+            self.config.index_interval_bytes,
+        ))
     }
 }

@@ -3,7 +3,8 @@
 //! Rolls, shutdown, truncation and recovery all seal, and appends resume in a fresh file. So only
 //! zeros ever follow the log end. To see why that matters, suppose that a follower truncates
 //! offsets 100 and 101 of epoch 7, then writes a same-sized batch 100 of epoch 6 in place. A crash
-//! would resurrect the old 101, with a contiguous offset, a valid CRC and a rising epoch.
+//! would resurrect the old 101, with a contiguous offset, a valid CRC and a rising epoch. A
+//! full disk has no space for a fresh file, and `in_place.rs` zeroes the old bytes instead.
 //!
 //! Each step is durable before the next, so a crash always leaves a prefix of the log:
 //! 1. Unlink the segments past the end, highest first, flushing the directory after each.

@@ -152,7 +152,9 @@ impl SegmentIndex {
             keep_newest_entries(&mut self.segments, ENTRIES_MAX);
         }
         if let Some(segment) = self.segments.last_mut() {
-            self.bytes += located.end_position - segment.end_position;
+            // After a truncation in place, the next group reveals the segment's exact size.
+            self.cuts.pop_if(|(base, _)| *base == segment.base);
+            self.bytes = self.bytes - segment.end_position + located.end_position;
             segment.add(located.base_offset, located.position, located.end_position);
         }
         let last_epoch = self.epochs.last().map(|last| last.epoch);

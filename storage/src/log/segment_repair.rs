@@ -139,10 +139,8 @@ impl SegmentRepair {
             if is_new {
                 waiting.push_back((position, batch.to_vec()));
             }
-            limit = block_floor(match self.is_part {
-                true => position + batch.len() as u64,
-                false => self.plan.end_position,
-            });
+            // The plan's end position is no bound, because it is too large after a truncation.
+            limit = block_floor(position + batch.len() as u64);
             let is_early = |(at, batch): &mut (u64, Vec<u8>)| *at + batch.len() as u64 <= limit;
             while let Some((at, batch)) = waiting.pop_front_if(is_early) {
                 write_all(&file, &batch, at).during(Operation::Write, path)?;

@@ -39,11 +39,16 @@ impl<F: DiskFile> Spare<F> {
     }
 
     /// Zeroes any batches and recovery metadata in this preallocated file. A crash during a segment
-    /// roll can leave them behind.
-    pub(crate) fn wipe(&self, path: &Path) -> Result<(), StorageError> {
+    /// roll can leave them behind. With `keeps_blocks`, the file's blocks all stay allocated.
+    pub(crate) fn wipe(&self, path: &Path, keeps_blocks: bool) -> Result<(), StorageError> {
         let mark_at = self.layout.mark_position(1);
         // Truncation waits for in-flight writes, including those of a killed process.
-        for bytes in [mark_at, self.layout.file_bytes()] {
+        let other_length = if keeps_blocks {
+            self.layout.file_bytes() - 1
+        } else {
+            mark_at
+        };
+        for bytes in [other_length, self.layout.file_bytes()] {
             let set = self.file.set_len(bytes);
             set.map_err(|source| StorageError::new(Operation::SetLen, path, bytes, source))?;
         }

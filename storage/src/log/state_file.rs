@@ -4,6 +4,8 @@
 use crate::StorageError;
 use crate::disk::dir_mutex::DirMutex;
 use crate::disk::reserve::write_file_atomically;
+use crate::disk::standby::VOTER_HOLDERS_NAME;
+pub(crate) use crate::disk::standby::{EPOCH_CHECKPOINT_NAME, QUORUM_STATE_NAME};
 use crate::disk::{Disk, found, read_file};
 use crate::error::{Context, Operation, StateFileError};
 use quorate_format::{
@@ -16,16 +18,12 @@ use quorate_raft::{DirectoryId, ElectionState, EpochStart, Holder, NodeId};
 use std::io;
 use std::path::Path;
 
-pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
 pub(crate) const PARTITION_METADATA_NAME: &str = "partition.metadata";
 pub(crate) const LOG_IDENTITY_NAME: &str = "quorate-log";
 /// The supported `quorate-log` versions, for error messages.
 const LOG_VERSIONS: &str = "0 to 3";
 const _: () = assert!(quorate_raft::LOG_VERSION_MAX == 3, "correct LOG_VERSIONS");
 pub(crate) const PRODUCERS_NAME: &str = "quorate-producers";
-/// Name of the file that says where each epoch begins.
-pub(crate) const EPOCH_CHECKPOINT_NAME: &str = "leader-epoch-checkpoint";
-const VOTER_HOLDERS_NAME: &str = "quorate-voters";
 
 /// The maximum size of a state file, enough for a million epochs.
 const BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -30,6 +30,7 @@ use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
 use crate::log::derived::DerivedState;
 use crate::log::known_end::{KNOWN_END_NAME, KnownEnd};
 use crate::log::log_start::LogStart;
+use crate::log::marks::identity_in_marks;
 use crate::log::recovery_point::RECOVERY_POINT_NAME;
 use crate::log::state_file::{
     PARTITION_METADATA_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
@@ -37,7 +38,6 @@ use crate::log::state_file::{
 };
 use crate::log::voter_sets::{LoggedSet, voters_of_snapshot};
 use crate::recovery::found::{Found, Inspection, Progress, Tail};
-use crate::recovery::marks::identity_in_marks;
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
 use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, sound_snapshots};
 use crate::recovery::walk::{Place, Skipped, Walk};

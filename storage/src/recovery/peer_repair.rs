@@ -15,6 +15,7 @@ use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::read_clean_shutdown;
 use crate::log::log_start::LogStart;
+use crate::log::marks::{Marks, any_byte, read_marks};
 use crate::log::recovery_point::RecoveryPoint;
 use crate::log::scan::Scanner;
 use crate::log::segment_index::{IndexedSegment, SegmentIndex};
@@ -24,7 +25,6 @@ use crate::log::state_file::{
 };
 use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
 use crate::recovery::inspect::segments_of;
-use crate::recovery::marks::{Marks, any_byte, read_marks};
 use crate::recovery::snapshot::begin_replacing;
 use crate::segment::{
     Layout, SegmentFile, TEMPORARY_SUFFIX, is_first_snapshot, is_kafkas_producers,

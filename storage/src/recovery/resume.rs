@@ -5,18 +5,22 @@
 //! Readable records are not necessarily durable, because a process can die between write and flush.
 //! Records after the newest mark's durable position are therefore rewritten and flushed before the
 //! log end is reported. The bytes are identical, so the marks stay valid across another crash.
+//!
+//! On a full disk, the old active segment is continued instead (`log/in_place.rs`).
 
 use crate::DerivedState;
 use crate::disk::reserve::{RESERVE_BYTES, write_file_atomically};
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_blocks};
+use crate::disk::{Disk, DiskFile, OpenMode, found, standby, write_blocks};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::ages::Ages;
 use crate::log::clean_shutdown::remove_clean_shutdown;
 use crate::log::config::LogConfig;
+use crate::log::in_place::{InPlace, OpenSegment, may_lack_room};
+use crate::log::job::if_room;
 use crate::log::known_end::KnownEnd;
 use crate::log::log_writer::{LogWriter, WriterStart};
 use crate::log::scan::read_blocks;
-use crate::log::seal::{SealAt, activate, cut, seal, write_indexes};
+use crate::log::seal::{SealAt, Unfinished, activate, cut, seal, write_indexes};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::spare::{Spare, largest_spare, reuse_spare};
 use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
@@ -27,11 +31,15 @@ use crate::snapshot::info::SnapshotInfo;
 use quorate_format::{
     LogIdentity, encode_log_identity, encode_log_identity_with_voters, encode_partition_metadata,
 };
-use quorate_raft::{Epoch, EpochStart, Offset};
+use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// The free space that makes a segment worth continuing on a full disk. It holds the first records
+/// of about a hundred new leaders.
+const HEADROOM_BYTES: u64 = 16 * 1024;
 
 /// An open log.
 #[derive(Debug)]
@@ -171,19 +179,38 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
     };
     repair.prepare_directory(config.topic_id)?;
     repair.seal_last_but_one()?;
-    let rewritten_bytes = repair.settle_tail()?;
-    repair.tidy()?;
+    let rewritten_bytes = repair.rewrite_tail()?;
+    let layout = Layout::for_data(config.segment_bytes);
+    let plan = repair.plan(layout, config.index_interval_bytes)?;
+    // The log end must be final before the epochs of the discarded batches are forgotten.
+    let (continued, prepared) = match plan {
+        Plan::Continue(in_place) => (Some(repair.continue_tail(&in_place)?), None),
+        Plan::Roll(prepared) => {
+            repair.seal_tail()?;
+            (None, prepared)
+        }
+    };
+    let unfinished = repair.write_stale_indexes(continued.as_ref().map(|segment| segment.base))?;
+    standby::create_all(&disk, &config.dir).during(Operation::WriteStateFile, &config.dir)?;
+    repair.remove_strays()?;
     let epochs_dropped = repair.settle_epochs()?;
     // Write the identity only now, because it switches recovery from Kafka's rules to marks.
     let (identity, names_voters) = repair.identity()?;
-    let active = repair.activate(identity, Layout::for_data(config.segment_bytes))?;
-    KnownEnd::writing(found.log_end, found.log_end).write(&disk, &config.dir)?;
+    let active = match continued {
+        Some(segment) => segment,
+        None => {
+            let spare = prepared.map_or_else(|| repair.next_segment(identity, layout), Ok)?;
+            activate(&disk, &config.dir, found.log_end)?;
+            KnownEnd::writing(found.log_end, found.log_end).write(&disk, &config.dir)?;
+            OpenSegment::empty(found.log_end, spare, config.index_interval_bytes)
+        }
+    };
     remove_clean_shutdown(&disk, &config.dir)?;
     let voters = newest_voters(&found);
     let report = report(&config.dir, &found, rewritten_bytes, epochs_dropped);
     let mut segments = found.segments;
-    segments.retain(|base| *base < found.log_end);
-    segments.push(found.log_end);
+    segments.retain(|base| *base < active.base);
+    segments.push(active.base);
     let mut index = SegmentIndex::new(
         config.dir.clone(),
         found.log_start.offset,
@@ -198,9 +225,10 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
         identity,
         segments,
         active,
+        unfinished,
         epochs: found.epochs.clone(),
         start: found.log_start,
-        end_epoch: found.end_epoch,
+        end: OffsetAndEpoch::new(found.log_end, found.end_epoch),
         voter_sets: found.voter_sets,
         names_voters,
     });
@@ -227,6 +255,15 @@ pub(crate) fn newest_voters(found: &Found) -> Vec<LoggedSet> {
         voters.insert(0, first.clone());
     }
     voters
+}
+
+/// Where appends go after recovery.
+enum Plan<F> {
+    /// The last segment is sealed, and a new one begins. On a full disk, the new segment has been
+    /// made in advance.
+    Roll(Option<Spare<F>>),
+    /// The last segment stays active.
+    Continue(InPlace),
 }
 
 struct Repair<'a, D> {
@@ -277,23 +314,119 @@ impl<D: Disk> Repair<'_, D> {
         file.sync_all().during(Operation::Flush, &path)
     }
 
-    /// Seals the last segment durably at the recovered end. Returns the number of bytes rewritten.
-    fn settle_tail(&self) -> Result<u64, StorageError> {
-        let (Some(&base), Some(position)) = (self.found.segments.last(), self.tail_position())
+    /// Makes the recovered batches of an active segment durable. Returns the number of bytes
+    /// rewritten.
+    fn rewrite_tail(&self) -> Result<u64, StorageError> {
+        let (
+            Some(&base),
+            &Tail::Active {
+                durable_position,
+                position,
+                ..
+            },
+        ) = (self.found.segments.last(), &self.found.tail)
         else {
             return Ok(0);
         };
         let path = segment_path(self.dir, base, SegmentFile::Log);
-        let opened = self.disk.open(&path, OpenMode::Direct);
-        let file = Arc::new(opened.during(Operation::Open, &path)?);
-        let mut rewritten = 0;
-        if let Tail::Active {
-            durable_position, ..
-        } = self.found.tail
-        {
-            rewritten = position - durable_position;
-            rewrite::<D>(&file, &path, durable_position, position)?;
+        let file = self
+            .disk
+            .open(&path, OpenMode::Direct)
+            .during(Operation::Open, &path)?;
+        rewrite::<D>(&file, &path, durable_position, position)?;
+        Ok(position - durable_position)
+    }
+
+    /// Decides whether the active segment is continued because the disk is full. A segment that is
+    /// almost used up is continued only if the files for its successor cannot be made.
+    fn plan(
+        &self,
+        wanted: Layout,
+        index_interval_bytes: u64,
+    ) -> Result<Plan<D::File>, StorageError> {
+        let (Some(&base), Some(identity), Tail::Active { position, .. }) = (
+            self.found.segments.last(),
+            self.found.identity,
+            &self.found.tail,
+        ) else {
+            return Ok(Plan::Roll(None));
+        };
+        if !may_lack_room(self.disk, self.dir, wanted.file_bytes()) {
+            return Ok(Plan::Roll(None));
         }
+        let in_place = InPlace {
+            base,
+            end: OffsetAndEpoch::new(self.found.log_end, self.found.end_epoch),
+            identity,
+            index_interval_bytes,
+        };
+        let Some(layout) = in_place.layout(self.disk, self.dir)? else {
+            return Ok(Plan::Roll(None));
+        };
+        if layout.data_bytes() - position < HEADROOM_BYTES
+            && self.write_stale_indexes(Some(base))?.is_none()
+            && let Some(spare) = if_room(self.next_segment(identity, wanted))?
+        {
+            return Ok(Plan::Roll(Some(spare)));
+        }
+        Ok(Plan::Continue(in_place))
+    }
+
+    fn continue_tail(&self, in_place: &InPlace) -> Result<OpenSegment<D::File>, StorageError> {
+        // The spare may hold part of a write group, and an active segment has no indexes.
+        for path in [
+            self.dir.join(SPARE_NAME),
+            segment_path(self.dir, in_place.base, SegmentFile::OffsetIndex),
+            segment_path(self.dir, in_place.base, SegmentFile::TimeIndex),
+        ] {
+            found(self.disk.remove(&path)).during(Operation::Remove, &path)?;
+        }
+        in_place.run(self.disk, self.dir)
+    }
+
+    /// Rewrites missing or wrong indexes, except those of the segment that stays `active`. Returns
+    /// the last sealed segment if its indexes find no space, so that the writer adds them later.
+    fn write_stale_indexes(
+        &self,
+        active: Option<Offset>,
+    ) -> Result<Option<Unfinished<D::File>>, StorageError> {
+        let last = self
+            .found
+            .indexed
+            .iter()
+            .rfind(|segment| Some(segment.base) != active);
+        let mut unfinished = None;
+        for indexes in self
+            .found
+            .stale_indexes
+            .iter()
+            .filter(|indexes| Some(indexes.base) != active)
+        {
+            let segment = match (write_indexes(self.disk, self.dir, indexes), last) {
+                (Ok(()), _) => continue,
+                (Err(error), Some(last)) if error.is_no_room() && last.base == indexes.base => last,
+                (Err(error), _) => return Err(error),
+            };
+            let path = segment_path(self.dir, segment.base, SegmentFile::Log);
+            let file = self
+                .disk
+                .open(&path, OpenMode::Direct)
+                .during(Operation::Open, &path)?;
+            unfinished = Some(Unfinished {
+                file: Arc::new(file),
+                position: segment.end_position,
+                indexes: indexes.clone(),
+            });
+        }
+        Ok(unfinished)
+    }
+
+    /// Seals the last segment durably at the recovered end.
+    fn seal_tail(&self) -> Result<(), StorageError> {
+        let (Some(&base), Some(position)) = (self.found.segments.last(), self.tail_position())
+        else {
+            return Ok(());
+        };
         if self.found.clean.is_none() {
             KnownEnd::sealing(self.found.log_end).write(self.disk, self.dir)?;
         }
@@ -301,12 +434,12 @@ impl<D: Disk> Repair<'_, D> {
         if base < self.found.log_end {
             let at = SealAt {
                 segment: base,
-                file: Some(file),
+                file: None,
                 position,
             };
             seal(self.disk, self.dir, &self.found.segments, &at)?;
         }
-        Ok(rewritten)
+        Ok(())
     }
 
     fn tail_position(&self) -> Option<u64> {
@@ -318,10 +451,7 @@ impl<D: Disk> Repair<'_, D> {
         }
     }
 
-    fn tidy(&self) -> Result<(), StorageError> {
-        for indexes in &self.found.stale_indexes {
-            write_indexes(self.disk, self.dir, indexes)?;
-        }
+    fn remove_strays(&self) -> Result<(), StorageError> {
         for path in &self.found.strays {
             found(self.disk.remove(path)).during(Operation::Remove, path)?;
         }
@@ -359,7 +489,8 @@ impl<D: Disk> Repair<'_, D> {
         Ok((identity, names_voters))
     }
 
-    fn activate(
+    /// Returns a preallocated segment, which is not part of the log yet.
+    fn next_segment(
         &self,
         identity: LogIdentity,
         layout: Layout,
@@ -368,14 +499,15 @@ impl<D: Disk> Repair<'_, D> {
         if self.found.clean.is_none()
             && let Some(spare) = &left
         {
-            spare.wipe(&self.dir.join(SPARE_NAME))?;
+            spare.wipe(
+                &self.dir.join(SPARE_NAME),
+                may_lack_room(self.disk, self.dir, 0),
+            )?;
         }
-        let spare = match left {
-            Some(spare) => spare,
-            None => largest_spare(self.disk, self.dir, layout, identity)?,
-        };
-        activate(self.disk, self.dir, self.found.log_end)?;
-        Ok(spare)
+        match left {
+            Some(spare) => Ok(spare),
+            None => largest_spare(self.disk, self.dir, layout, identity),
+        }
     }
 }
 

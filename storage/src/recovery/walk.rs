@@ -6,12 +6,12 @@ use crate::error::{Context, Fault, Operation, RecoveryError, StateFileError, Sto
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
+use crate::log::marks::{Marks, any_byte, damage_in_group, identity_in_marks, read_marks};
 use crate::log::scan::{ScanError, Scanner, WINDOW_BYTES};
 use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries};
 use crate::log::state_file::LOG_IDENTITY_NAME;
 use crate::log::voter_sets::VoterSets;
 use crate::recovery::found::{Inspection, Progress, Tail, Torn};
-use crate::recovery::marks::{Marks, any_byte, damage_in_group, identity_in_marks, read_marks};
 use crate::recovery::read_ahead::ReadAhead;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use quorate_format::{BatchHeader, LogIdentity, Mark};

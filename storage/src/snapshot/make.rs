@@ -349,7 +349,14 @@ impl SnapshotPlan {
             }),
             earlier: self.earlier(summary.end.offset),
             first_tombstone: Some(Offset(i64::MAX)),
-            tombstones_from: Some(self.tombstones_from()),
+            tombstones_from: Some(match self.policy.cleanup {
+                // Retention removes keys without tombstones, so every watch that has not read up
+                // to this moment may have missed a deletion.
+                Cleanup::Delete if self.save.is_none() => {
+                    self.committed.max(self.tombstones_from())
+                }
+                _ => self.tombstones_from(),
+            }),
             voters: summary.voters.clone(),
             state,
             history: (read_history(disk, self.index.dir()).ok())

@@ -140,6 +140,14 @@ impl Disk for TestDisk {
         self.sim.rename(from, to)
     }
 
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        self.sim.exchange(one, other)
+    }
+
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        self.sim.free_bytes(dir)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         if is_log(path) {
             self.keep_removed(path);

@@ -126,6 +126,8 @@ fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
 #[test]
 fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
     let (disk, mut driver) = nearly_full(0);
+    disk.remove(&file("leader-epoch-checkpoint.spare")).unwrap();
+    take_all_room(&disk);
     assert_eq!(
         disk.content(&file("space.reserve")).unwrap().len(),
         RESERVE as usize
@@ -143,6 +145,7 @@ fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
 #[test]
 fn a_vote_is_kept_on_a_full_disk_by_the_reserve_time_after_time() {
     let (disk, _driver) = nearly_full(0);
+    disk.remove(&file("quorum-state.spare")).unwrap();
     for epoch in 5..25 {
         let election = quorate_raft::ElectionState {
             epoch: Epoch(epoch),
@@ -159,6 +162,7 @@ fn a_vote_is_kept_on_a_full_disk_by_the_reserve_time_after_time() {
 #[test]
 fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_room() {
     let (disk, mut driver) = nearly_full(0);
+    disk.remove(&file("leader-epoch-checkpoint.spare")).unwrap();
     disk.remove(&file("space.reserve")).unwrap();
     take_all_room(&disk);
     driver.append(1, 500, 1);
@@ -208,11 +212,11 @@ fn a_full_disk_at_the_write_of_a_group_is_final() {
 }
 
 #[test]
-fn a_cut_waits_for_room_and_is_done_then() {
+fn a_cut_into_a_sealed_segment_waits_for_room_and_is_done_then() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);
     let end = driver.writer.flushed_end();
-    driver.truncate(end.0 - 1, 1);
+    driver.truncate(end.0 - 2, 1);
     assert_eq!(driver.settle().unwrap(), []);
     assert_eq!(driver.writer.flushed_end(), end);
     disk.limit_room(None);
@@ -223,7 +227,7 @@ fn a_cut_waits_for_room_and_is_done_then() {
             .iter()
             .any(|event| matches!(event, LogEvent::Truncated { .. }))
     );
-    assert_eq!(driver.writer.flushed_end(), Offset(end.0 - 1));
+    assert_eq!(driver.writer.flushed_end(), Offset(end.0 - 2));
 }
 
 #[test]
@@ -243,14 +247,19 @@ fn a_log_that_waits_for_room_can_be_closed_and_keeps_all_that_is_flushed() {
     assert_eq!(reopened.opened.log_end, flushed);
 }
 
+/// Returns a cleanly closed log that has lost its spare, on a full disk, and the log's end.
+fn closed_without_spare() -> (SimDisk, Offset) {
+    let (disk, mut driver) = nearly_full(1 << 30);
+    driver.writer.close(Some(driver.producers()));
+    driver.settle().unwrap();
+    disk.remove(&file("segment.spare")).unwrap();
+    take_all_room(&disk);
+    (disk, driver.writer.flushed_end())
+}
+
 #[test]
 fn a_start_with_only_the_reserve_takes_a_small_segment() {
-    let (disk, mut driver) = nearly_full(16 * 1024);
-    roll_once(&mut driver);
-    let end = driver.writer.flushed_end();
-    drop(driver);
-    // Also take away the space that recovery frees by truncating the active segment.
-    disk.limit_room(Some(disk.used_room() - SEGMENT));
+    let (disk, end) = closed_without_spare();
     let opened = open(&disk, config(SEGMENT)).unwrap().opened;
     assert_eq!(opened.log_end, end);
     let bytes = disk.content(&log_path(end.0)).unwrap().len() as u64;
@@ -259,15 +268,9 @@ fn a_start_with_only_the_reserve_takes_a_small_segment() {
 
 #[test]
 fn a_start_without_room_names_the_bytes_and_leaves_the_log_as_it_is() {
-    let (disk, mut driver) = nearly_full(16 * 1024);
-    roll_once(&mut driver);
-    let batches = driver.writer.flushed_end();
-    drop(driver);
-    take_all_room(&disk);
+    let (disk, batches) = closed_without_spare();
     disk.remove(&file("space.reserve")).unwrap();
-    // Also take away the space that recovery frees by truncating the active segment.
-    let kept = disk.used_room() - SEGMENT;
-    disk.limit_room(Some(kept));
+    take_all_room(&disk);
     let error = open(&disk, config(SEGMENT)).map(|_| ()).unwrap_err();
     let RecoveryError::NoRoom { needed, .. } = &error else {
         panic!("{error}");

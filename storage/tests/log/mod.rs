@@ -4,6 +4,7 @@
 mod clean_open;
 mod data_dir;
 mod decoders;
+mod exhausted_disk;
 mod full_disk;
 mod mending;
 mod reading_back;

@@ -3,11 +3,14 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    FailureDetection, Kind, LoopDisk, RawClient, TestResult, WAIT_LIMIT, batch, get, quorate,
-    read_all, run, scrape, scratch_dir, skip, voters, wait_for,
+    Background, FailureDetection, Kind, LoopDisk, RawClient, TestResult, WAIT_LIMIT, batch, get,
+    pause, quorate, read_all, run, scrape, scratch_dir, skip, voters, wait_for,
 };
 use quorate_testbed::Voters;
-use std::time::Instant;
+use std::fs::File;
+use std::io::Write;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// Kafka's error code for a disk that cannot store records. Clients look up the leader and retry.
@@ -117,7 +120,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     }
     assert_eq!(read_all(&bootstrap).len(), taken);
 
-    // After a kill on a full disk, the node must start with a small segment, and serve reads and
+    // After a kill on a full disk, the node must start, and serve reads and
     // backups.
     disk.fill(0);
     taken += fill_log(&mut client).0;
@@ -353,4 +356,62 @@ pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult
     voters.start(second.leader_id)?;
     append_everywhere(voters, &line)?;
     Ok(voters.stop_all()?)
+}
+
+/// Starts a thread that takes every block which becomes free on `disk`.
+fn keep_full(disk: &LoopDisk) -> TestResult<Background<()>> {
+    let mut file = File::create(disk.at().join("other.log"))?;
+    disk.fill(0);
+    Ok(Background::start(move |is_stopped| {
+        while !is_stopped.load(Ordering::Relaxed) {
+            while file.write_all(&VALUE[..4096]).is_ok() {}
+            pause(Duration::from_millis(5));
+        }
+    }))
+}
+
+fn elects_and_restarts_without_a_free_block(kind: Kind) -> TestResult {
+    let mut quorum = match OnDisks::configure(3, kind) {
+        Ok(quorum) => quorum,
+        Err(reason) => return skip(&format!("no {kind:?} can be made here ({reason})")),
+    };
+    let voters = &mut quorum.voters;
+    voters.start_all()?;
+    voters.append("kept\n")?;
+    for id in 1..=3 {
+        voters.wait_until_caught_up(id)?;
+        let spare = voters.log_dir(id).join("segment.spare");
+        wait_for("the next segment", || spare.exists().then_some(()));
+    }
+    let fillers: Vec<_> = quorum
+        .disks
+        .iter()
+        .map(keep_full)
+        .collect::<Result<_, _>>()?;
+    for round in 0..4 {
+        let old = voters.leader()?;
+        match round {
+            2 => voters.stop_all()?,
+            _ => voters.kill_all(&[1, 2, 3])?,
+        }
+        (1..=3).try_for_each(|id| voters.start(id))?;
+        voters.leader_after(old.leader_epoch)?;
+        (1..=3).try_for_each(|id| voters.wait_until_caught_up(id))?;
+        assert_eq!(read_all(&voters.bootstrap()).len(), 1);
+    }
+    for (filler, disk) in fillers.into_iter().zip(&quorum.disks) {
+        filler.stop();
+        filler.join();
+        disk.make_room();
+    }
+    Ok(voters.append("again\n")?)
+}
+
+pub fn a_quorum_on_ext4_elects_and_restarts_while_another_program_takes_every_block() -> TestResult
+{
+    elects_and_restarts_without_a_free_block(Kind::Ext4)
+}
+
+pub fn a_quorum_on_xfs_elects_and_restarts_while_another_program_takes_every_block() -> TestResult {
+    elects_and_restarts_without_a_free_block(Kind::Xfs)
 }

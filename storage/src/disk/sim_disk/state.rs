@@ -64,6 +64,7 @@ pub(super) struct Dir {
 pub(super) enum DirChange {
     Set(String, u64),
     Rename(String, String),
+    Exchange(String, String),
     Remove(String),
 }
 
@@ -184,6 +185,11 @@ impl DirChange {
                     entries.insert(to.clone(), inode);
                 }
             }
+            Self::Exchange(one, other) => {
+                if let (Some(&first), Some(&second)) = (entries.get(one), entries.get(other)) {
+                    entries.extend([(one.clone(), second), (other.clone(), first)]);
+                }
+            }
             Self::Remove(name) => {
                 entries.remove(name);
             }
@@ -193,7 +199,7 @@ impl DirChange {
     fn names(&self) -> [&str; 2] {
         match self {
             Self::Set(name, _) | Self::Remove(name) => [name, name],
-            Self::Rename(from, to) => [from, to],
+            Self::Rename(from, to) | Self::Exchange(from, to) => [from, to],
         }
     }
 

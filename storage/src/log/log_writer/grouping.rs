@@ -14,9 +14,9 @@
 
 use super::{Entry, InFlight, LogWriter, Sent, Waiting};
 use crate::disk::Disk;
+use crate::log::in_place::OpenSegment;
 use crate::log::index_file::IndexBuilder;
 use crate::log::seal::SealAt;
-use crate::log::spare::Spare;
 use crate::log::write_group::{GroupEnd, GroupIo, GroupLocation};
 use crate::segment::{BLOCK_BYTES, Layout, block_floor};
 use quorate_format::{GroupSums, MARK_BYTES, Mark, RunningSums};
@@ -301,20 +301,19 @@ impl<D: Disk> LogWriter<D> {
 }
 
 impl<D: Disk> Active<D> {
-    pub(super) fn begin(base: Offset, spare: Spare<D::File>, index_interval_bytes: u64) -> Self {
-        let data_bytes = spare.layout.data_bytes();
+    pub(super) fn new(segment: OpenSegment<D::File>) -> Self {
         Self {
-            base,
-            file: spare.file,
-            layout: spare.layout,
-            zeros_end: spare.zeros_end,
-            limit: data_bytes,
-            position: 0,
-            durable_position: 0,
-            tail: Vec::with_capacity(BLOCK_BYTES),
+            base: segment.base,
+            file: segment.space.file,
+            layout: segment.space.layout,
+            zeros_end: segment.space.zeros_end,
+            limit: segment.space.layout.data_bytes(),
+            position: segment.position,
+            durable_position: segment.position,
+            tail: segment.tail,
             tail_in: None,
-            sequence: 1,
-            indexes: IndexBuilder::with_room(base, index_interval_bytes, data_bytes),
+            sequence: segment.sequence,
+            indexes: segment.indexes,
         }
     }
 

@@ -1,11 +1,11 @@
 //! Applies the results of background jobs to the log writer.
 
-use super::{Epochs, InFlight, LogWriter, MaintenanceJob, NoRoom, SpareState, State};
+use super::{Active, Epochs, InFlight, LogWriter, MaintenanceJob, NoRoom, SpareState, State};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
+use crate::log::in_place::OpenSegment;
 use crate::log::job::{Done, JobDone, Undone};
-use crate::log::spare::Spare;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {
@@ -110,8 +110,10 @@ impl<D: Disk> LogWriter<D> {
                 active,
                 unfinished,
             } => {
-                assert!(self.unfinished.is_none(), "two segments are not finished");
-                self.unfinished = unfinished;
+                if let Some(segment) = unfinished {
+                    let before = self.unfinished.replace(segment);
+                    assert!(before.is_none(), "two segments are not finished");
+                }
                 Some(self.on_truncated(end_offset, generation, active))
             }
             Done::Replaced {
@@ -140,15 +142,16 @@ impl<D: Disk> LogWriter<D> {
         &mut self,
         end_offset: Offset,
         generation: Generation,
-        active: Option<Spare<D::File>>,
+        active: Option<OpenSegment<D::File>>,
     ) -> LogEvent {
         self.epochs.truncate(end_offset);
         self.generation = generation;
         self.stats.truncations += 1;
-        if let Some(spare) = active {
-            self.segments.retain(|base| *base < end_offset);
-            self.segments.push(end_offset);
-            self.active = self.begin_active(end_offset, spare);
+        if let Some(segment) = active {
+            assert_eq!(self.filling.batches(), 0, "batches for the old log end");
+            self.segments.retain(|base| *base < segment.base);
+            self.segments.push(segment.base);
+            self.active = Active::new(segment);
             self.maintenance.noted_end = end_offset;
         }
         self.flushed =

@@ -7,12 +7,13 @@
 
 use super::{Entry, InFlight, Io, LogWriter, MaintenanceJob, SpareState, State, Waiting};
 use crate::disk::Disk;
+use crate::log::in_place::InPlace;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::RecoveryPointPlan;
 use crate::log::spare::{Spare, SpareInProgress};
 use crate::segment::Layout;
-use quorate_raft::{Epoch, EpochStart, Offset};
+use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch};
 use std::mem;
 use std::sync::Arc;
 
@@ -284,8 +285,22 @@ impl<D: Disk> LogWriter<D> {
             return None;
         };
         let cuts = end_offset != self.flushed.offset;
+        if self.is_preparing() {
+            return None;
+        }
+        if cuts && self.no_room.is_some() && end_offset >= self.active.base {
+            self.queue.pop_front();
+            let epoch = self.epochs.before(end_offset).unwrap_or(self.start.epoch);
+            let in_place = InPlace {
+                base: self.active.base,
+                end: OffsetAndEpoch::new(end_offset, epoch),
+                identity: self.identity,
+                index_interval_bytes: self.config.index_interval_bytes,
+            };
+            return Some(self.job(Kind::TruncateInPlace(in_place, generation)));
+        }
         // Sealing must complete first, because truncation may shorten or delete that segment.
-        if self.is_preparing() || self.unfinished.is_some() {
+        if cuts && self.unfinished.is_some() {
             return None;
         }
         let spare = if cuts {
@@ -313,6 +328,7 @@ impl<D: Disk> LogWriter<D> {
         }
         let close = Close {
             segments: self.segments.clone(),
+            is_disk_full: self.no_room.is_some(),
             at: self.active.seal_at(),
             unfinished: self.unfinished.take().into_iter().collect(),
             indexes: self.active.indexes.clone().finish(),

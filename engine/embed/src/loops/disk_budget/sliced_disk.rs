@@ -51,6 +51,14 @@ impl Disk for SlicedDisk {
         FileDisk.rename(from, to)
     }
 
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        FileDisk.exchange(one, other)
+    }
+
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        FileDisk.free_bytes(dir)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         FileDisk.remove(path)
     }

@@ -1,0 +1,90 @@
+//! Replaces the state files of an election without allocating disk space.
+//!
+//! Space that a node frees is lost if another program keeps the volume full. So each of these files
+//! has a *standby*, such as `quorum-state.spare`, whose blocks are allocated in advance. On a full
+//! disk, the new content is written to the standby and flushed. The two files then exchange their
+//! names atomically, and the old file becomes the next standby.
+//!
+//! The current file is never overwritten, and nothing reads a standby. A torn write therefore harms
+//! neither this release nor an older one.
+
+use crate::disk::replace::{is_no_room, write_synced};
+use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::segment::BLOCK;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub(crate) const QUORUM_STATE_NAME: &str = "quorum-state";
+/// The name of the file that says where each epoch begins.
+pub(crate) const EPOCH_CHECKPOINT_NAME: &str = "leader-epoch-checkpoint";
+pub(crate) const VOTER_HOLDERS_NAME: &str = "quorate-voters";
+
+/// The files that an election or a restart replaces.
+const NAMES: [&str; 3] = [QUORUM_STATE_NAME, EPOCH_CHECKPOINT_NAME, VOTER_HOLDERS_NAME];
+
+fn path_of(dir: &Path, name: &str) -> Option<PathBuf> {
+    NAMES
+        .contains(&name)
+        .then(|| dir.join(format!("{name}.spare")))
+}
+
+/// Creates the missing standby files, as far as the disk has space for them. The caller must
+/// flush the directory.
+pub(crate) fn create_all<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
+    for name in NAMES {
+        let path = path_of(dir, name).expect("each listed file has a standby");
+        if found(disk.file_bytes(&path))?.unwrap_or(0) == 0 {
+            match write_synced(disk, &path, b"\n") {
+                Err(error) if is_no_room(&error) => continue,
+                created => created?,
+            }
+        }
+        let bytes = found(disk.file_bytes(&dir.join(name)))?;
+        keep_room(disk, dir, name, bytes.unwrap_or(0));
+    }
+    Ok(())
+}
+
+/// Allocates space so that the file `name`, which has `bytes`, can grow on a full disk.
+pub(crate) fn keep_room<D: Disk>(disk: &D, dir: &Path, name: &str, bytes: u64) {
+    // A short file can grow within the block that it has.
+    let Some(standby) = path_of(dir, name).filter(|_| bytes > BLOCK / 2) else {
+        return;
+    };
+    for path in [standby, dir.join(name)] {
+        // If this fails, a later write that needs the space reports the error.
+        let file = disk.open(&path, OpenMode::Update);
+        let _ = file.and_then(|file| file.reserve_room(bytes + BLOCK));
+    }
+}
+
+/// Durably replaces the file `name` through its standby. Returns `false`, with the file unchanged,
+/// if there is no usable standby or the file system cannot exchange files.
+pub(crate) fn replace<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    name: &str,
+    content: &[u8],
+) -> io::Result<bool> {
+    let Some(standby) = path_of(dir, name) else {
+        return Ok(false);
+    };
+    let exchange = || {
+        let file = disk.open(&standby, OpenMode::Update)?;
+        // If a process died before it flushed its exchange, the standby is still the durable copy.
+        disk.sync_dir(dir)?;
+        write_all(&file, content, 0)?;
+        // Setting the length also frees the blocks that are allocated beyond the end.
+        if file.len()? > content.len() as u64 {
+            file.set_len(content.len() as u64)?;
+        }
+        file.sync_all()?;
+        disk.exchange(&standby, &dir.join(name))
+    };
+    match found(exchange()) {
+        Ok(Some(())) => disk.sync_dir(dir).map(|()| true),
+        Ok(None) => Ok(false),
+        Err(error) if is_no_room(&error) || error.kind() == io::ErrorKind::Unsupported => Ok(false),
+        Err(error) => Err(error),
+    }
+}
