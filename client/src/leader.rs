@@ -7,6 +7,7 @@ use quorate_raft::{Epoch, ErrorCode, NodeId};
 use quorate_wire::describe_cluster::{
     DescribeClusterRequest, DescribeClusterResponse, ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER,
 };
+use quorate_wire::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{ApiKey, ListenerKind, Uuid};
 use std::time::Duration;
@@ -116,6 +117,19 @@ pub(crate) async fn ask(
             from_cluster(transport.address(), response)
         }
     }
+}
+
+/// Asks a node that knows no leader for the causes. Returns `None` if it names none in time, or if
+/// the user may not describe the quorum.
+pub(crate) async fn ask_for_causes(transport: &mut Transport, topic: &str) -> Option<String> {
+    const LIMIT: Duration = Duration::from_millis(200);
+    let response: DescribeQuorumResponse = transport
+        .call(DescribeQuorumRequest::of(topic), LIMIT)
+        .await
+        .ok()?;
+    let partition = response.topics.first()?.partitions.first()?;
+    let (_, causes) = partition.error_message.as_ref()?.split_once(": ")?;
+    (partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER).then(|| causes.to_owned())
 }
 
 /// Returns the topic name if the node reports exactly one. Returns `None` on controller listeners,

@@ -388,8 +388,17 @@ impl ConnectionSet {
                         }
                         Verdict::Pass => {}
                         Verdict::Answer(response) => {
-                            self.respond_for_guard(index, std::mem::take(inbound), *response);
-                            continue;
+                            let request = &mut inbound.request;
+                            let Some(refusal) = open
+                                .security
+                                .remove_denied_groups(self.now, request, version)
+                            else {
+                                self.respond_for_guard(index, std::mem::take(inbound), *response);
+                                continue;
+                            };
+                            inbound.slot.access = open.security.access();
+                            open.denied_groups.push((inbound.slot, refusal));
+                            last.template.clear();
                         }
                         Verdict::HangUp(error) => {
                             *last = LastRequest::default();

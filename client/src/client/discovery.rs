@@ -15,6 +15,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 /// Minimum backoff before querying a node again that reported no usable leader.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
+/// The length of a search after which nodes are asked why they have no leader. An ordinary election
+/// is shorter.
+const EXPLAIN_AFTER: Duration = Duration::from_millis(800);
+
 impl Client {
     pub(super) fn candidates(&self) -> Vec<Address> {
         let others = self
@@ -75,7 +79,19 @@ impl Client {
                             Some(AGAIN_AFTER + began.elapsed() / 10),
                         ));
                     }
-                    last = error;
+                    // A node's explanation says more than the silence of another node.
+                    let explains = |error: &_| {
+                        matches!(
+                            error,
+                            ClientError::Server {
+                                message: Some(_),
+                                ..
+                            }
+                        )
+                    };
+                    if explains(&error) || !explains(&last) {
+                        last = error;
+                    }
                 }
                 Err(error) if concerns_one_node(&error) => refusal = refusal.or(Some(error)),
                 Err(error) => return Err(error),
@@ -114,7 +130,21 @@ impl Client {
         if self.log.cluster.is_empty() {
             self.known = cluster.addresses();
         }
-        cluster.check(address)?;
+        if let Err(mut failure) = cluster.check(address) {
+            if let ClientError::Server {
+                error: ErrorCode::LEADER_NOT_AVAILABLE,
+                message,
+                ..
+            } = &mut failure
+                && self.search.lasts() >= Some(EXPLAIN_AFTER)
+                && let Some(causes) = leader::ask_for_causes(&mut transport, &topic).await
+            {
+                *message = Some(format!(
+                    "the server knows no leader. Check that a majority of the voters runs: {causes}"
+                ));
+            }
+            return Err(failure);
+        }
         self.log
             .check_and_merge(&cluster.log, address, self.bootstrap.contains(address))?;
         self.known = cluster.addresses();

@@ -232,6 +232,9 @@ keys! {
         "Set it only during the rolling restart that turns on TLS for the controller listeners. \
          The node then also accepts plaintext connections there, and connects to nodes that have \
          no TLS yet.";
+    SECURITY_DOWNGRADE = "quorate.security.downgrade", Kind::Bool, Value("false"),
+        "Lets a node start without the logins or the authorizer that its log needs, or that its \
+         data directory has had. Set it only to turn access control off on purpose.";
     USERS_FILE = "quorate.users.file", Kind::Text("the path of a file"),
         Derived("`users.txt` in the data directory"),
         "The users that can log in. Once the log has them, only nodes and super users count.";

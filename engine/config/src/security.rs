@@ -49,11 +49,15 @@ pub(super) fn read_security(
     };
     // Only the range is checked here. Each listener reads the value where it is used.
     faults.take(values.required_int::<u64>(&keys::MAX_REAUTH));
+    let mut security = values.security();
+    if faults.take(values.bool(&keys::SECURITY_DOWNGRADE)) {
+        security.insert(keys::SECURITY_DOWNGRADE.name.to_owned(), "true".to_owned());
+    }
     NodeSettings {
         node_id,
         topic: faults.take(read_topic_name(values)),
         listeners,
-        values: values.security(),
+        values: security,
         users_file: path(&keys::USERS_FILE, "users.txt"),
         rules_file: has_rules.then_some(rules_file),
         super_users: super_users.map(str::to_owned).collect(),

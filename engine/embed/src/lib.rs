@@ -22,6 +22,7 @@ pub use embedded::node::Node;
 #[doc(hidden)]
 pub use embedded::recovery::accepts_connections;
 pub use embedded::test_quorum::TestQuorum;
+pub use machine::cgroup::memory_limit;
 pub use machine::file_system::FileSystem;
 #[doc(hidden)]
 pub use process::{Controls, Process, StopRequest};
@@ -32,7 +33,7 @@ pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]
 pub use quorate_security::CertificateRules;
 #[doc(hidden)]
-pub use quorate_security::{client_chain_verifier, server_chain_verifier};
+pub use quorate_security::tls_parts;
 #[doc(inline)]
 pub use quorate_state::{
     Applied, Committed, Error, Fault, Health, Peer, Pending, Proposal, Record, Save, Snapshot,

@@ -1,7 +1,9 @@
-//! Startup checks of the host's file system, I/O engine and addresses.
+//! Checks of the host's file system, I/O engine, resource limits and addresses.
 
+pub(crate) mod cgroup;
 pub(crate) mod file_modes;
 pub mod file_system;
 pub mod io_engine;
+pub(crate) mod limits;
 pub mod mount;
 pub mod own_address;

@@ -1,14 +1,21 @@
-//! Loads and reloads TLS certificates and keys from the PEM files that etcd uses.
+//! Maps etcd's separate PEM files to the engine's loader, reload schedule and verifier.
 
-use quorate_engine::{CertificateRules, server_chain_verifier};
+use quorate_engine::CertificateRules;
+use quorate_engine::tls_parts::{
+    FileReader, ReloadSchedule, certificates_among_blocks, certified_key, expiry_warnings,
+    private_key, server_chain_verifier,
+};
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, SupportedCipherSuite, SupportedProtocolVersion};
 use std::fs;
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use x509_parser::extensions::ExtendedKeyUsage;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// TLS file paths and restrictions for a listener or client. An empty field means that the setting
 /// is absent.
@@ -36,17 +43,25 @@ pub fn read(path: &str) -> Result<Vec<u8>, String> {
         .to_vec())
 }
 
+fn text(path: &str) -> Result<String, String> {
+    FileReader::default()
+        .text(Path::new(path))
+        .map_err(|error| error.to_string())
+}
+
 fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
-    all.ok()
+    certificates_among_blocks(&text(path)?)
+        .ok()
         .filter(|all| !all.is_empty())
         .ok_or_else(|| format!("{path} has no whole certificate in PEM"))
 }
 
 impl Files {
-    fn private_key(&self) -> Result<PrivateKeyDer<'static>, String> {
-        PrivateKeyDer::from_pem_slice(&read(&self.key)?)
-            .map_err(|_| format!("{} has no unencrypted private key in PEM", self.key))
+    fn with_key(&self, chain: Vec<CertificateDer<'static>>) -> Result<Arc<CertifiedKey>, String> {
+        let key = private_key(&text(&self.key)?, None)
+            .map_err(|_| format!("{} has no unencrypted private key in PEM", self.key))?;
+        certified_key(chain, key)
+            .map_err(|error| format!("cannot use {} with {}: {error}", self.cert, self.key))
     }
 
     /// Loads the certificates of the CA file, or those of the system if no file is set. As in Go,
@@ -67,10 +82,6 @@ impl Files {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(self.trusted()?);
         Ok(roots)
-    }
-
-    fn key_error(&self, error: rustls::Error) -> String {
-        format!("cannot use {} with {}: {error}", self.cert, self.key)
     }
 
     /// Loads the server certificate and key. Fails if the certificate has expired or is not valid
@@ -103,9 +114,7 @@ impl Files {
         if usage.is_some_and(|usage| !allows(usage.value) && !usage.value.any) {
             return Err(format!("{path} lacks the usage {purpose}. Make it again"));
         }
-        CertifiedKey::from_der(chain, self.private_key()?, &default_provider())
-            .map(Arc::new)
-            .map_err(|error| self.key_error(error))
+        self.with_key(chain)
     }
 
     /// Loads the revocation list and combines it with the allowed certificate names.
@@ -131,9 +140,10 @@ impl Files {
             .with_custom_certificate_verifier(verifier);
         let mut config = match &*self.cert {
             "" => builder.with_no_client_auth(),
-            path => builder
-                .with_client_auth_cert(certificates(path)?, self.private_key()?)
-                .map_err(|error| self.key_error(error))?,
+            path => {
+                let identity = SingleCertAndKey::from(self.with_key(certificates(path)?)?);
+                builder.with_client_cert_resolver(Arc::new(identity))
+            }
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(config)
@@ -151,25 +161,43 @@ impl Files {
     }
 
     /// Calls `load` immediately, and again from a background thread whenever the TLS files change.
+    /// The thread also warns of certificates that expire soon.
     pub fn follow(
         self,
         mut load: impl FnMut(&Self) -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
-        let contents = |files: &Self| {
-            [&files.cert, &files.key, &files.authority, &files.revoked].map(|path| read(path))
-        };
-        let mut known = contents(&self);
+        let reader = FileReader::default();
+        for path in [&self.cert, &self.key, &self.authority, &self.revoked] {
+            // The reader also watches a file that it cannot read. `load` reports that error.
+            let _ = reader.bytes(Path::new(path));
+        }
+        let (mut loaded, mut schedule) = (reader.contents(), ReloadSchedule::default());
         load(&self)?;
         std::thread::spawn(move || {
             loop {
-                std::thread::sleep(std::time::Duration::from_secs(1));
-                if std::mem::replace(&mut known, contents(&self)) != known
-                    && let Err(error) = load(&self)
-                {
-                    tracing::warn!("{error}. Its earlier contents stay in use");
+                if schedule.take_warning_turn() {
+                    self.warn_of_expiry();
+                }
+                std::thread::sleep(POLL_INTERVAL);
+                let has_changed = schedule.has_changed(&loaded);
+                if has_changed || schedule.is_retry_due() {
+                    loaded = loaded.again();
+                    let result = load(&self);
+                    schedule.on_loaded(result.is_ok());
+                    if has_changed && let Err(error) = result {
+                        tracing::warn!("{error}. Its earlier contents stay in use");
+                    }
                 }
             }
         });
         Ok(())
+    }
+
+    fn warn_of_expiry(&self) {
+        for path in [&self.cert, &self.authority] {
+            for warning in expiry_warnings(&certificates(path).unwrap_or_default()) {
+                tracing::warn!("{path}: {warning}");
+            }
+        }
     }
 }

@@ -315,7 +315,8 @@ impl Listener {
     }
 
     fn readiness(&self, now: Now) -> Vec<Check> {
-        let mut checks = health::readiness(now.instant, self.known());
+        let mut checks =
+            health::readiness(now.instant, self.known(), self.admin.inquirer.details());
         let is_storing_id = self.admin.inquirer.is_storing_history_id();
         checks.extend(is_storing_id.then(health::unstored_history_id));
         checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));

@@ -401,6 +401,8 @@ impl Observer {
                 machine: replica.machine_report(),
                 is_storing_history_id: raft.is_storing_history_id(),
                 uncounted_voters: raft.uncounted_voters(now.instant).count(),
+                is_majority_full: raft.is_majority_full(),
+                election_wait: replica.election_wait(now.instant),
                 failures,
                 groups,
                 leader_view: self.leader_view.clone(),

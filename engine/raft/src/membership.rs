@@ -809,7 +809,7 @@ impl Raft {
             let is_free =
                 |key: &&ReplicaKey| voters.get(key.id).is_none() && self.has_caught_up(now, **key);
             let ready = joining.iter().filter(is_free);
-            let ready = ready.filter(|key| !self.is_too_old(**key));
+            let ready = ready.filter(|key| !self.is_too_old(**key) && self.is_promotable(key.id));
             let ready = ready.filter_map(|key| leader.observers.get(*key));
             let ready =
                 ready.filter(|one| one.as_voter().is_some_and(|it| self.is_reached_at(&it)));
@@ -832,7 +832,9 @@ impl Raft {
 
     /// Returns whether the current reassignment removes this voter, which leaves it out of the
     /// leader's list of preferred successors.
-    pub(crate) fn is_leaving(&self, key: ReplicaKey) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_leaving(&self, key: ReplicaKey) -> bool {
         let reassignment = self
             .voters_record()
             .and_then(|record| record.reassignment.as_ref());

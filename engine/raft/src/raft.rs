@@ -107,6 +107,8 @@ pub struct Raft {
     pub(crate) discovery: Discovery,
     /// The last time at which this replica's log reached the leader's high watermark.
     pub(crate) current_at: Option<Instant>,
+    /// The only nodes that a reassignment may promote, or `None` if it may promote any.
+    pub(crate) promotable: Option<Vec<NodeId>>,
     /// A voter that does not support pre-votes, if any. While there is one, this replica waits for
     /// the full fetch timeout before an election, even if the leader appears dead.
     pub(crate) voter_without_pre_vote: Option<NodeId>,

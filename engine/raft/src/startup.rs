@@ -167,6 +167,7 @@ impl Raft {
             addresses: Addresses::default(),
             discovery: Discovery::default(),
             current_at: None,
+            promotable: None,
             voter_without_pre_vote: None,
             arriving: Arrival::default(),
             save_time: SaveTime::default(),

@@ -33,6 +33,7 @@ mod known_errors;
 mod list_offsets;
 mod produce;
 mod producer_ids;
+mod promotions;
 mod read_ahead;
 mod reader;
 mod reads;
@@ -59,7 +60,7 @@ use quorate_net::connection_set::{AnswerRoom, ConnectionId, Origin};
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::{ErrorCode, Instant, Offset, Role};
-use quorate_security::answer_without_security;
+use quorate_security::{SecurityError, answer_without_security};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
@@ -107,6 +108,18 @@ impl ClientService {
         let (cx, waiting) = &mut self.parts(now, replica, &mut none);
         waiting.access.follow_import(cx);
         self.broker.follow_access(now, replica);
+    }
+
+    /// Checks that this node has access control if its log has users or ACL rules.
+    ///
+    /// # Errors
+    /// Returns the reason why the node must stop.
+    #[doc(hidden)]
+    pub fn check_protection(&self, replica: &Replica) -> Result<(), SecurityError> {
+        match (&self.broker.options.guard, replica.derived_state()) {
+            (Some(guard), Some(log)) => guard.check_replicated(log.access.as_deref()),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the directory of the nodes' client endpoints.

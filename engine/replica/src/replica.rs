@@ -48,6 +48,7 @@ mod space;
 mod times;
 mod visible_end;
 mod voters;
+mod waits;
 
 use crate::now::Now;
 #[doc(hidden)]
@@ -68,7 +69,7 @@ use derived::{Derived, STEP_BYTES};
 pub use full_disk::FULL_DISK_RETRY_MS;
 use full_disk::LastElection;
 pub use group_records::GroupReport;
-pub use health::{CAUGHT_UP_WITHIN_MS, DISK_STALLED_MS, Fault, Health, Vitals};
+pub use health::{CAUGHT_UP_WITHIN_MS, DISK_STALLED_MS, Fault, Health, Signs, Vitals};
 pub use indexing::KeyReport;
 pub(crate) use indexing::KeyState;
 use loading::Loading;

@@ -42,4 +42,16 @@ pub use tls::rules::CertificateRules;
 #[doc(hidden)]
 pub use tls::stores::NODE_KEYS;
 pub use tls::stores::{Lookup, STORE_KEYS};
-pub use tls::{client_chain_verifier, server_chain_verifier};
+
+/// The parts of the TLS stack on which `quorate-etcd` builds its client listeners.
+#[doc(hidden)]
+pub mod tls_parts {
+    pub use crate::files::Files as FileReader;
+    pub use crate::tls::certificate::common_name;
+    pub use crate::tls::pem::{certificates_among_blocks, private_key};
+    pub use crate::tls::reload::{ReloadSchedule, expiry_warnings};
+    pub use crate::tls::trust::{ListenerSide, VerifiedTrust};
+    pub use crate::tls::{
+        ListenerParts, certified_key, client_chain_verifier, server_chain_verifier,
+    };
+}

@@ -4,11 +4,13 @@ mod authorizer;
 #[doc(hidden)]
 pub mod change;
 mod connection;
+mod enforcing;
 mod guard;
 mod logged;
 mod names;
 #[doc(hidden)]
 pub mod principal;
+mod protection;
 mod reloader;
 mod restored;
 mod rewrite;
@@ -24,12 +26,13 @@ pub use connection::{ConnectionSecurity, Verdict};
 pub use guard::{Gate, Guard};
 pub use logged::backups::{SavedAccess, tables_for_backup};
 pub use logged::changes::Planned;
+pub use logged::promotion::AdmittedBy;
 pub use logged::switch::Import;
 pub use logged::view::{LoggedAccess, is_in_use};
 pub use reloader::Reloader;
 #[doc(hidden)]
 pub use reloader::Written;
-pub use restored::{demand_rules, note_restore};
+pub use restored::{demand_rules, note_restore, prepare_restore};
 pub use rewrite::{change_file, install_file};
 pub use rule_ref::rule_line;
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};

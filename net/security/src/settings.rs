@@ -18,6 +18,9 @@ pub const LOGIN_KEYS: &[&str] = &[
     "connections.max.reauth.ms",
 ];
 
+/// The key that lets a node start with less access control than its data has had.
+pub(crate) const DOWNGRADE_KEY: &str = "quorate.security.downgrade";
+
 /// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
@@ -125,6 +128,12 @@ impl NodeSettings {
         self.listeners
             .iter()
             .any(|listener| listener.protocol.has_login())
+    }
+
+    pub(crate) fn allows_downgrade(&self) -> bool {
+        self.values
+            .get(DOWNGRADE_KEY)
+            .is_some_and(|value| value == "true")
     }
 
     /// Returns whether TLS, SASL or an authorizer is configured.

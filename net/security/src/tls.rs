@@ -3,10 +3,13 @@
 pub(crate) mod certificate;
 mod chains;
 pub(crate) mod channel;
+mod constraints;
 mod encrypted_key;
 mod failures;
-mod pem;
+mod masked;
+pub(crate) mod pem;
 mod refusal;
+pub(crate) mod reload;
 pub(crate) mod rules;
 pub(crate) mod stores;
 pub(crate) mod trust;
@@ -14,6 +17,7 @@ mod verifier;
 
 use crate::SecurityError;
 use crate::tls::chains::TrustStore;
+use crate::tls::masked::Masked;
 use crate::tls::refusal::Refusal;
 use crate::tls::rules::CertificateRules;
 use crate::tls::stores::{ClientAuth, Identity, Stores};
@@ -23,13 +27,13 @@ use failures::WRONG_USAGE;
 pub(crate) use failures::explain;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     CertificateError, ClientConfig, ClientConnection, Connection, Error, ServerConfig,
-    ServerConnection, SupportedCipherSuite,
+    ServerConnection, SupportedCipherSuite, SupportedProtocolVersion,
 };
 use std::sync::Arc;
 
@@ -48,21 +52,21 @@ fn trust_store(trusted: Vec<CertificateDer<'static>>) -> Result<TrustStore, Secu
     TrustStore::new(trusted, provider().signature_verification_algorithms)
 }
 
-/// Returns a verifier that requires a trusted client certificate, for the listeners of
-/// `quorate-etcd`.
+/// Returns a verifier of client certificates. With `is_mandatory`, each client needs one.
 ///
 /// # Errors
 /// Fails if a certificate in `trusted` is malformed.
-#[doc(hidden)]
 pub fn client_chain_verifier(
     trusted: Vec<CertificateDer<'static>>,
+    rules: CertificateRules,
+    is_mandatory: bool,
 ) -> Result<Arc<dyn ClientCertVerifier>, SecurityError> {
     let trusted = trust_store(trusted)?;
     Ok(Arc::new(ClientVerifier {
-        is_mandatory: true,
+        is_mandatory,
         subjects: trusted.subjects(),
         trusted,
-        rules: CertificateRules::default(),
+        rules,
     }))
 }
 
@@ -82,20 +86,35 @@ pub fn server_chain_verifier(
     }))
 }
 
-/// Pairs a certificate chain with its private key, and checks that they match.
-fn certified(identity: Identity) -> Result<Arc<SingleCertAndKey>, SecurityError> {
-    let subject = identity.details.subject;
-    let key = provider().key_provider.load_private_key(identity.key);
+fn certified(identity: Identity) -> Result<Arc<CertifiedKey>, SecurityError> {
+    certified_key(identity.chain, identity.key)
+}
+
+/// Pairs a certificate chain with its private key.
+///
+/// # Errors
+/// Fails if the key is unusable, or does not belong to the first certificate.
+pub fn certified_key(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<Arc<CertifiedKey>, SecurityError> {
+    let own = chain
+        .first()
+        .ok_or_else(|| SecurityError::new("there is no certificate"))?;
+    let subject = certificate::Details::read(own)?.subject;
+    let key = provider().key_provider.load_private_key(key);
     let key = key.map_err(|_| {
         SecurityError::new(
             "the private key is not RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519. Make \
              another key and its certificate: openssl req -newkey rsa:2048",
         )
     })?;
-    let certified = CertifiedKey::new(identity.chain, key);
-    match certified.keys_match() {
+    match CertifiedKey::new(vec![Masked::new(own).copy], Arc::clone(&key)).keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {
-            Ok(Arc::new(SingleCertAndKey::from(certified)))
+            Ok(Arc::new(CertifiedKey::new(chain, key)))
+        }
+        Err(error @ Error::InvalidCertificate(_)) => {
+            Err(SecurityError::new(explain(&error)).at(subject))
         }
         Err(_) => Err(SecurityError::new(format!(
             "the private key does not belong to the certificate of {subject}. The own certificate \
@@ -127,33 +146,65 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ListenerSide>, Security
              certificate. Set ssl.client.auth=required",
         ));
     }
-    let builder = ServerConfig::builder_with_provider(provider_with(&stores.suites))
-        .with_protocol_versions(&stores.versions)
-        .map_err(unusable)?;
-    let fingerprint = Fingerprint::of(&stores.trusted, &stores.rules);
-    let verifier = if stores.client_auth == ClientAuth::None {
-        WebPkiClientVerifier::no_client_auth()
-    } else {
-        if stores.trusted.is_empty() {
-            return Err(SecurityError::new(
-                "ssl.client.auth needs the certificates of those who sign clients. Set \
-                 ssl.truststore.location",
-            ));
-        }
-        let trusted = trust_store(stores.trusted)?;
-        Arc::new(ClientVerifier {
-            is_mandatory: stores.client_auth != ClientAuth::Requested,
-            subjects: trusted.subjects(),
-            trusted,
-            rules: stores.rules,
-        })
+    let asks_clients = stores.client_auth != ClientAuth::None;
+    if asks_clients && stores.trusted.is_empty() {
+        return Err(SecurityError::new(
+            "ssl.client.auth needs the certificates of those who sign clients. Set \
+             ssl.truststore.location",
+        ));
+    }
+    let parts = ListenerParts {
+        identity: certified(identity)?,
+        trusted: asks_clients.then_some(stores.trusted),
+        needs_certificate: stores.client_auth == ClientAuth::Required,
+        rules: stores.rules,
+        versions: stores.versions,
+        suites: stores.suites,
+        protocols: Vec::new(),
     };
-    let builder = builder.with_client_cert_verifier(Arc::clone(&verifier));
-    Ok(Arc::new(ListenerSide {
-        config: Arc::new(builder.with_cert_resolver(certified(identity)?)),
-        verifier,
-        fingerprint,
-    }))
+    parts.build()
+}
+
+/// The loaded certificates and the options of a TLS listener.
+#[doc(hidden)]
+pub struct ListenerParts {
+    pub identity: Arc<CertifiedKey>,
+    /// The certificates that may sign those of clients, or `None` to ask clients for none.
+    pub trusted: Option<Vec<CertificateDer<'static>>>,
+    /// Whether a client that is asked for a certificate must present one.
+    pub needs_certificate: bool,
+    pub rules: CertificateRules,
+    pub versions: Vec<&'static SupportedProtocolVersion>,
+    pub suites: Vec<SupportedCipherSuite>,
+    /// The application protocols that the listener offers through ALPN.
+    pub protocols: Vec<Vec<u8>>,
+}
+
+impl ListenerParts {
+    /// Builds a configuration with a fresh session cache, so that clients cannot resume sessions
+    /// that were accepted under earlier files.
+    ///
+    /// # Errors
+    /// Fails if a trusted certificate is malformed, or no cipher suite fits the versions.
+    pub fn build(&self) -> Result<Arc<ListenerSide>, SecurityError> {
+        let verifier = match self.trusted.clone() {
+            None => WebPkiClientVerifier::no_client_auth(),
+            Some(trusted) => {
+                client_chain_verifier(trusted, self.rules.clone(), self.needs_certificate)?
+            }
+        };
+        let mut config = ServerConfig::builder_with_provider(provider_with(&self.suites))
+            .with_protocol_versions(&self.versions)
+            .map_err(unusable)?
+            .with_client_cert_verifier(Arc::clone(&verifier))
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.identity))));
+        config.alpn_protocols.clone_from(&self.protocols);
+        Ok(Arc::new(ListenerSide {
+            config: Arc::new(config),
+            verifier,
+            fingerprint: Fingerprint::of(self.trusted.as_deref().unwrap_or_default(), &self.rules),
+        }))
+    }
 }
 
 fn server_verifier(
@@ -192,7 +243,8 @@ pub(crate) fn for_client(stores: Stores) -> Result<Arc<ClientSide>, SecurityErro
         .dangerous()
         .with_custom_certificate_verifier(Arc::clone(&verifier));
     let config = Arc::new(match stores.identity {
-        Some(identity) => builder.with_client_cert_resolver(certified(identity)?),
+        Some(identity) => builder
+            .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified(identity)?))),
         None => builder.with_no_client_auth(),
     });
     Ok(Arc::new(ClientSide {

@@ -2,7 +2,7 @@
 
 use super::warnings::host_of;
 use super::{RECEIVE_BYTES_MIN, SHARE_BYTES};
-use crate::{Connection, Inbound};
+use crate::{Connection, Inbound, Slot};
 use quorate_raft::Instant;
 use quorate_security::ConnectionSecurity;
 use quorate_wire::{ApiRequest, ApiResponse};
@@ -54,6 +54,8 @@ pub(super) struct Open {
     /// Whether authentication has failed and the rejection is being delayed.
     pub(super) is_held: bool,
     pub(super) requests_open: usize,
+    /// The refusals of consumer groups that were removed from requests in progress.
+    pub(super) denied_groups: Vec<(Slot, ApiResponse)>,
     /// When the connection was accepted.
     pub(super) since: Instant,
     /// When data was last received.
@@ -113,6 +115,7 @@ impl Open {
             closing: false,
             is_held: false,
             requests_open: 0,
+            denied_groups: Vec::new(),
             in_flight_bytes: 0,
             counted: Account::default(),
             received: now,

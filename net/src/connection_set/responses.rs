@@ -18,6 +18,12 @@ impl ConnectionSet {
         let Some(open) = self.finish(origin) else {
             return;
         };
+        let denied = open
+            .denied_groups
+            .iter()
+            .position(|(slot, _)| *slot == origin.slot);
+        let whole = denied.map(|at| with_denied_groups(response, open.denied_groups.remove(at).1));
+        let response = whole.as_ref().unwrap_or(response);
         let response = &*match (response, editor) {
             (_, Some((_, edit))) => edit(&open.security, response),
             (ApiResponse::Fetch(fetch), _) if open.security.has_lost_read() => {
@@ -100,4 +106,18 @@ impl ConnectionSet {
         }
         self.account_and_mark_dirty(origin.connection.index);
     }
+}
+
+/// Adds the consumer groups that access control has removed from a request to its response.
+#[cold]
+fn with_denied_groups(response: &ApiResponse, denied: ApiResponse) -> ApiResponse {
+    use ApiResponse::{DeleteGroups, DescribeGroups, OffsetFetch};
+    let mut whole = response.clone();
+    match (&mut whole, denied) {
+        (DeleteGroups(whole), DeleteGroups(denied)) => whole.results.extend(denied.results),
+        (DescribeGroups(whole), DescribeGroups(denied)) => whole.groups.extend(denied.groups),
+        (OffsetFetch(whole), OffsetFetch(denied)) => whole.groups.extend(denied.groups),
+        (whole, denied) => unreachable!("{} in response to {}", whole.api(), denied.api()),
+    }
+    whole
 }

@@ -69,14 +69,29 @@ fn common_name_counts_as_the_host_only_without_other_names() {
 }
 
 #[test]
-fn only_the_authority_of_the_own_certificate_has_its_end_watched() {
-    let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
-    let (node, both) = (ours.issue("node", &["localhost"], NOW), ours.path("both"));
-    fs::write(&both, [&*theirs.ca, &ours.ca].concat()).unwrap();
-    let state = open(&ours, &stores(&node, &both)).unwrap().guard.state();
-    let ends_s = date_time_ymd(2999, 1, 1).unix_timestamp();
-    let expected = [("CN=ours".to_owned(), ends_s)];
-    assert_eq!(state.listeners.authorities, expected.into());
+fn a_trusted_certificate_gets_a_warning_shortly_before_its_end_unless_it_is_renewed() {
+    let ours = Certificates::new("ours");
+    let (node, all) = (ours.issue("node", &["localhost"], NOW), ours.path("all"));
+    let (mut trusted, key) = (ours.ca.clone(), KeyPair::generate().unwrap());
+    let day = std::time::Duration::from_secs(86_400);
+    let today = date_time_ymd(1970, 1, 1) + std::time::UNIX_EPOCH.elapsed().unwrap();
+    for (name, days) in [
+        ("soon", 29),
+        ("later", 32),
+        ("renewed", 5),
+        ("renewed", 400),
+    ] {
+        let mut authority = parameters(name, &[], NOW);
+        authority.not_after = today + day * days;
+        trusted += &authority.self_signed(&key).unwrap().pem();
+    }
+    fs::write(&all, trusted).unwrap();
+    let state = open(&ours, &stores(&node, &all)).unwrap().guard.state();
+    let warnings = Vec::from_iter(state.listeners.expiry_warnings());
+    assert!(
+        matches!(&warnings[..], [only] if only.contains("\"CN=soon\" ends soon")),
+        "{warnings:?}"
+    );
 }
 
 #[test]

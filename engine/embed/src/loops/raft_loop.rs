@@ -290,6 +290,7 @@ impl RaftLoop {
         self.report_founding(now);
         self.adopt_cluster();
         self.check_plain_log(now);
+        self.check_protection(now);
     }
 
     /// Returns whether work is ready, so that the loop must not sleep.

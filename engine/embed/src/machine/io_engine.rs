@@ -30,12 +30,13 @@ fn decide(wanted: IoEngine, probed: Result<(), RingError>) -> Result<Engine, NoU
         Ok(()) => return Ok(Engine::Uring),
         Err(source) => source,
     };
-    let is_withheld = matches!(
-        source,
+    let is_withheld = match &source {
         RingError::Forbidden { .. }
-            | RingError::Unsupported { .. }
-            | RingError::LockedMemory { .. }
-    );
+        | RingError::Unsupported { .. }
+        | RingError::LockedMemory { .. } => true,
+        // Linux 6.1 to 6.8 need contiguous memory for a ring, which a fragmented host may lack.
+        RingError::Os(error) => error.kind() == std::io::ErrorKind::OutOfMemory,
+    };
     if wanted == IoEngine::Auto && is_withheld {
         tracing::warn!(
             "{source}. The node continues with io.engine=threads, which is as durable but slower. \
@@ -81,6 +82,12 @@ mod tests {
         let out_of_descriptors = std::io::Error::from_raw_os_error(libc::EMFILE);
         let refused = decide(IoEngine::Auto, Err(out_of_descriptors.into()));
         assert!(refused.is_err());
+    }
+
+    #[test]
+    fn a_host_without_contiguous_memory_gets_threads() {
+        let error = RingError::Os(std::io::Error::from_raw_os_error(libc::ENOMEM));
+        assert_eq!(decide(IoEngine::Auto, Err(error)).unwrap(), Engine::Threads);
     }
 
     #[test]

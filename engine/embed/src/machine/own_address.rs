@@ -4,7 +4,7 @@
 use crate::thread_group;
 use quorate_config::ServerConfig;
 use quorate_raft::Endpoint;
-use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs, UdpSocket};
 
 /// Warns if the controller listener does not match this node's entry in the voter list. Runs on a
 /// separate thread because DNS may be slow.
@@ -27,6 +27,23 @@ pub fn warn_of_own_address(config: &ServerConfig) {
     };
     // Without the thread there is no warning, and nothing else is lost.
     let _ = thread_group::spawn("address", look);
+}
+
+/// Explains why other machines cannot reach this node, if its host name has resolved only to the
+/// loopback address that Debian gives a machine's own name. `bound` are the listener's addresses.
+pub(crate) fn loopback_name_fault(config: &ServerConfig, bound: &[IpAddr]) -> Option<String> {
+    let host = &config.raft_listener().bind.host;
+    let voters = config.voters.voters().iter().map(|voter| &voter.endpoint);
+    let has_other_hosts = voters
+        .chain(&config.bootstrap_servers)
+        .any(|peer| peer.host != *host);
+    let is_debians = bound == [IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1))];
+    (is_debians && has_other_hosts && host.parse::<IpAddr>().is_err()).then(|| {
+        format!(
+            "{host} resolves to 127.0.1.1 on its own machine, so the node listens only there. \
+             Correct /etc/hosts, or name the machine's address in --listen or listeners"
+        )
+    })
 }
 
 /// Explains why a node bound to `bound` is unreachable at `listed`, or returns `None` if no

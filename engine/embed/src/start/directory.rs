@@ -2,6 +2,7 @@
 
 use super::error::ServerError;
 use super::ports;
+use super::security::security_error;
 use crate::machine::file_system::FileSystem;
 use quorate_config::format::{
     BackupSource, FirstVoters, FormatError, FormatRequest, Meta, format_with_gap,
@@ -9,7 +10,7 @@ use quorate_config::format::{
 use quorate_config::meta_properties::{FROM_QUORUM, write_durably};
 use quorate_config::{ServerConfig, uuid};
 use quorate_observe::clock::Clock;
-use quorate_security::{SavedAccess, demand_rules, note_restore};
+use quorate_security::{SavedAccess, prepare_restore, security_of_node};
 use quorate_storage::{GapRule, is_log_folder, lock_dir, switch_copy_on_write_off};
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -20,7 +21,7 @@ use std::path::Path;
 const COMMANDS_FILE: &str = "commands.properties";
 
 /// Formats the data directory unless it is already formatted, restoring `backup` if given. Changes
-/// nothing if the file system is unsuitable or a port is in use.
+/// nothing if the file system or a certificate is unsuitable, or if a port is in use.
 pub(crate) fn format_if_empty(
     config: &ServerConfig,
     backup: Option<&Path>,
@@ -44,13 +45,17 @@ pub(crate) fn format_if_empty(
     }
     FileSystem::check_parent(dir, takes_any)?;
     ports::check_free(config)?;
+    security_of_node(&config.security).map_err(security_error(config))?;
     create(dir)?;
     // If this fails, the check names copy-on-write and its remedy.
     let _ = switch_copy_on_write_off(dir);
     FileSystem::check(config, takes_any)?;
     let _lock = lock_dir(dir)?;
-    if backup.is_some() {
-        demand_rules(&config.security, dir).map_err(ServerError::os("restore a backup"))?;
+    // Formatting reports a backup that cannot be read.
+    let saved = backup.and_then(|path| SavedAccess::in_file(path).ok());
+    if let Some(saved) = &saved {
+        prepare_restore(&config.security, dir, saved)
+            .map_err(ServerError::os("restore a backup"))?;
     }
     let request = FormatRequest {
         cluster_id: Some(FROM_QUORUM),
@@ -60,12 +65,25 @@ pub(crate) fn format_if_empty(
     let progress = &mut drop;
     let from = backup.map(|path| (BackupSource { path, progress }, GapRule::or_clock(None)));
     format_with_gap(config, request, &FirstVoters::Configured, from)?;
-    let saved = backup.and_then(|path| SavedAccess::in_file(path).ok());
     if let Some(saved) = saved.filter(|saved| saved.is_in_log) {
-        note_restore(dir, &saved).map_err(ServerError::os("restore a backup"))?;
         tracing::info!("{}", saved.restored());
     }
     Ok(())
+}
+
+/// Refuses to format a directory that holds the data of an etcd member.
+pub(super) fn refuse_etcd_data(dir: &Path) -> Result<(), ServerError> {
+    if !dir.join("member/snap").is_dir() || matches!(Meta::read(dir), Ok(Some(_))) {
+        return Ok(());
+    }
+    let text = format!(
+        "{} is a data directory of etcd. Name an empty directory, or see docs/etcd.md to move the \
+         keys to quorate-etcd",
+        dir.display()
+    );
+    Err(ServerError::os("use this directory")(io::Error::other(
+        text,
+    )))
 }
 
 /// Creates the data directory with mode 0750, so that records are not world-readable.

@@ -14,6 +14,7 @@ use quorate_format::{BatchBuilder, NewRecord};
 use quorate_ring::{Engine, pin_to_cpu};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{LogConfig, ProducerLimits};
+use rustix::thread::{CpuSet, sched_getaffinity};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -337,7 +338,11 @@ impl Busy {
     fn start() -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let cpus = thread::available_parallelism().map_or(1, usize::from);
-        for cpu in 0..cpus {
+        let allowed = sched_getaffinity(None).unwrap_or_default();
+        for cpu in (0..CpuSet::MAX_CPU)
+            .filter(|cpu| allowed.is_set(*cpu))
+            .take(cpus)
+        {
             let stop = Arc::clone(&stop);
             thread::spawn(move || {
                 // If it can't be pinned the scheduler spreads them out by itself.

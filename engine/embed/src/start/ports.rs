@@ -65,6 +65,10 @@ impl Ports {
         Ok(())
     }
 
+    pub(super) fn addresses(&self) -> Vec<std::net::IpAddr> {
+        self.0.iter().map(|port| port.address.ip()).collect()
+    }
+
     pub(super) fn sockets(&self) -> Vec<Arc<OwnedFd>> {
         self.0.iter().map(|port| Arc::clone(&port.socket)).collect()
     }

@@ -4,7 +4,7 @@ use super::error::ServerError;
 use crate::thread_group;
 use quorate_config::ServerConfig;
 use quorate_problems::Problems;
-use quorate_security::{Guard, Reloader};
+use quorate_security::{Guard, Reloader, SecurityError};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,10 +16,15 @@ pub(super) fn open_guard(
 ) -> Result<Arc<Guard>, ServerError> {
     let data_dir = Some(config.log_dir.clone());
     let opened = Guard::load(config.security.clone(), problems.clone(), data_dir);
-    opened.map_err(|source| ServerError::Security {
+    opened.map_err(security_error(config))
+}
+
+/// Returns a function that attributes a security error to the node's configuration.
+pub(super) fn security_error(config: &ServerConfig) -> impl Fn(SecurityError) -> ServerError {
+    |source| ServerError::Security {
         config: config.path.clone(),
         source,
-    })
+    }
 }
 
 /// Starts the thread that reloads changed security files. SIGHUP sets `must_load` to force a

@@ -19,7 +19,7 @@ use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::repair::open_and_repair;
-use crate::start::security::{open_guard, start_reloader};
+use crate::start::security::{open_guard, security_error, start_reloader};
 use crate::start::warnings::{warn_of_other_name, warn_of_setup};
 use crate::thread_group;
 use quorate_raft::{
@@ -34,6 +34,7 @@ use crate::loops::history_writer::HistoryWriter;
 use crate::loops::raft_loop::{Observer, OpenCluster, Parts, RaftLoop, tags};
 use crate::loops::raft_service::RaftService;
 use crate::machine::io_engine;
+use crate::machine::limits::watch_limits;
 use crate::process::{Controls, Process, StopRequest};
 use crate::start::flush_probe;
 use quorate_config::format::{FormatError, Meta, check_formatted};
@@ -112,6 +113,7 @@ pub(crate) fn run_with(
     let engine = io_engine::choose(config.io_engine)?;
     check_file_size_limit(log_config(&config).segment_file_bytes())?;
     if purpose == Purpose::Start {
+        directory::refuse_etcd_data(&config.log_dir)?;
         directory::format_if_empty(&config, None)?;
     }
     let meta = check_formatted(&config)?;
@@ -284,6 +286,11 @@ impl Node {
         if let Err(reason) = Spec::check(spec, &opened.log.producers) {
             return Ok(Some(format!("{}: {reason}", config.log_dir.display())));
         }
+        let derived = &opened.log.producers;
+        self.guard
+            .begin_enforcing(derived.access.as_deref())
+            .map_err(security_error(config))?;
+        watch_limits(config, self.indexed_keys_max(derived.conditions));
         self.controller_listeners.listen("controller")?;
         self.client_listeners.listen("client")?;
         if self.formats_itself() {
@@ -545,9 +552,12 @@ impl Node {
                 Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
             ),
         };
+        let own_fault = self.listener_fault();
         let guard = self.config.security.is_secured().then_some(self.guard);
         let listed = self.config.founds_with_all().then_some(self.config.voters);
-        let raft_loop = RaftLoop::start(parts, Some(history), guard).with_first_voters(listed);
+        let raft_loop = RaftLoop::start(parts, Some(history), guard)
+            .with_first_voters(listed)
+            .with_own_fault(own_fault);
         placement.pin(0);
         let result = raft_loop.run_with(state);
         client_stop.store(true, Ordering::Release);

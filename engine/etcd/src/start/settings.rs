@@ -8,6 +8,7 @@ use crate::server::listener::Apis;
 use crate::server::member::Limits;
 use crate::tls::Files;
 use crate::url::ClientUrl;
+use quorate_engine::memory_limit;
 use std::path::PathBuf;
 use std::time::Duration;
 use tracing::Level;
@@ -128,12 +129,14 @@ fn limits(flags: &Flags) -> Result<Limits, String> {
             duration(text, "ns")
         })?
         .filter(|time| !time.is_zero());
+    let quota = match flags.get("quota-backend-bytes")?.unwrap_or(0) {
+        ..0 => i64::MAX,
+        0 => 2 << 30,
+        bytes => bytes,
+    };
+    warn_of_memory_limit(quota.unsigned_abs());
     Ok(Limits {
-        quota: match flags.get("quota-backend-bytes")?.unwrap_or(0) {
-            ..0 => i64::MAX,
-            0 => 2 << 30,
-            bytes => bytes,
-        },
+        quota,
         txn_ops: flags.get("max-txn-ops")?.unwrap_or(128),
         request_bytes: request_bytes.min(REQUEST_BYTES_MAX),
         progress_interval: interval
@@ -159,4 +162,16 @@ fn retention(flags: &Flags) -> Result<Option<Retention>, String> {
                 .map(Retention::Time),
         },
     )
+}
+
+/// Warns if the kernel could kill the member before its store reaches the quota.
+fn warn_of_memory_limit(quota: u64) {
+    let needed = quota.saturating_mul(2).saturating_add(1 << 30);
+    if let Some(limit) = memory_limit().filter(|limit| *limit < needed) {
+        tracing::warn!(
+            "the memory limit of this process is {} MiB, but the store can need twice its quota \
+             plus 1 GiB. Raise the limit, or lower --quota-backend-bytes",
+            limit >> 20
+        );
+    }
 }

@@ -278,7 +278,9 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
 
 #[test]
 fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones() {
-    let mut members = Members::new(2, "").secured();
+    let mut members = Members::new(2, "")
+        .detection(FailureDetection::Fixed)
+        .secured();
     let authority = Authority::of(&members);
     authority.sign("caller", 2, "caller", |own| {
         own.extended_key_usages = vec![ClientAuth]
@@ -287,6 +289,14 @@ fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones
     // The certificate of the listeners has a name that is not allowed.
     members.flags += " --peer-client-cert-file caller.pem --peer-client-key-file caller.key \
                       --peer-cert-allowed-cn caller,friend --peer-crl-file crl";
+    (0..2).for_each(|member| members.start(member));
+    members.wait_for("the refusal of the called peer", || {
+        let is_refusal =
+            |line: &str| line.contains("unreachable") && line.contains("is not allowed");
+        members.log(0).lines().any(is_refusal).then_some(())
+    });
+    members.kill_all();
+    members.flags = members.flags.replace("caller,friend", "caller,friend,cert");
     let members = members.started();
     members.session(1).run("puts a");
     for (name, serial, is_taken) in [("friend", 4, true), ("friend", 3, false), ("a", 5, false)] {

@@ -51,6 +51,17 @@ pub fn ann(members: &Members, member: u16) -> Session {
 }
 
 #[test]
+fn a_reversed_range_needs_the_keys_between_its_ends() {
+    let members = with_auth(1, "");
+    let ann = ann(&members, 0);
+    ann.call("get {key: a5, end: a1}").unwrap();
+    assert_has(
+        &ann.call("get {key: r, end: a1}").unwrap_err().text,
+        "permission denied",
+    );
+}
+
+#[test]
 fn only_the_calls_for_anyone_work_without_a_login() {
     let members = with_auth(1, "");
     let (nobody, ann) = (members.session(0), ann(&members, 0));

@@ -9,6 +9,7 @@ mod monitoring;
 mod moving;
 mod restored;
 mod robustness;
+mod same_chains;
 mod same_responses;
 mod same_rights;
 

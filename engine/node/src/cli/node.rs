@@ -18,7 +18,7 @@ use quorate_engine::start::flush_probe::Choice;
 use quorate_engine::start::server::Purpose;
 use quorate_host::run_node;
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_security::{SavedAccess, demand_rules, note_restore};
+use quorate_security::{SavedAccess, demand_rules, prepare_restore};
 use quorate_storage::{FileDisk, GapRule, open_snapshot};
 use quorate_terminal::progress::Meter;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -66,6 +66,12 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
         path,
         progress: &mut progress,
     });
+    // Formatting reports a backup that cannot be read, and a directory that is in use.
+    if let Some(Ok(saved)) = args.from.as_deref().map(SavedAccess::in_file)
+        && matches!(Meta::read(&config.log_dir), Ok(None))
+    {
+        prepare_restore(&config.security, &config.log_dir, &saved)?;
+    }
     let formatted = format::format_with_gap(
         &config,
         request,
@@ -89,7 +95,6 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
     ))?;
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
         let saved = SavedAccess::in_file(backup)?;
-        note_restore(&config.log_dir, &saved)?;
         let rules = demand_rules(&config.security, &config.log_dir)?;
         out.line(restored(backup, args.gap.offset_gap)?)?;
         if saved.is_in_log {

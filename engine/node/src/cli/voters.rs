@@ -6,6 +6,7 @@ use super::args::{Addresses, Bootstrap, ReassignArgs, VoterArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use quorate_client::{Client, QuorumInfo, ReassignmentWatch, TargetInfo, TargetWait, listed};
+use quorate_problems::{ProblemKind, describe};
 use std::time::Duration;
 
 /// The interval at which a waiting command polls the quorum.
@@ -62,7 +63,8 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
         let mut before = Vec::new();
         loop {
             let info = client.quorum_info().await?;
-            let lines = steps(&info);
+            let mut lines = steps(&info);
+            lines.extend(held_back(client, &info).await?);
             if lines != before {
                 print(&lines)?;
             }
@@ -114,6 +116,34 @@ fn steps(info: &QuorumInfo) -> Vec<String> {
     let mut lines = vec![format!("{}   {}", voters(info), moving_to(targets))];
     lines.extend(targets.iter().filter_map(wait));
     lines
+}
+
+/// Returns the leader's reasons for not promoting nodes whose rights other voters lack.
+async fn held_back(client: &mut Client, info: &QuorumInfo) -> Result<Vec<String>, CliError> {
+    if info.target_voters.is_empty() {
+        return Ok(Vec::new());
+    }
+    let response = client.describe_quorum().await?;
+    let problems = response
+        .leaders_view()
+        .into_iter()
+        .flat_map(|view| &view.problems);
+    Ok(problems
+        .filter(|problem| problem.kind == ProblemKind::DifferentRights.name())
+        .filter(|problem| {
+            info.target_voters
+                .iter()
+                .any(|target| target.id == problem.node_id)
+        })
+        .map(|problem| {
+            describe(
+                &problem.kind,
+                problem.node_id,
+                &problem.address,
+                &problem.text,
+            )
+        })
+        .collect())
 }
 
 /// Formats the target voter set of a reassignment.

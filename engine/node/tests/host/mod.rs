@@ -19,6 +19,7 @@ mod hosts_slow_disk;
 mod interrupted_calls;
 mod journal;
 mod kubernetes;
+mod limited;
 mod mounted_log;
 mod packages;
 mod readme;
@@ -58,6 +59,10 @@ pub fn all() -> Vec<Trial> {
         full_snapshots::compacted_log_keeps_room_for_its_snapshot_and_goes_on_after_a_full_disk,
         full_disk::a_follower_whose_disk_stands_still_is_not_ready,
         full_disk::a_leader_with_a_full_disk_hands_over_votes_and_catches_up,
+        full_disk::a_quorum_on_ext4_elects_and_restarts_while_another_program_takes_every_block,
+        full_disk::a_quorum_on_xfs_elects_and_restarts_while_another_program_takes_every_block,
+        limited::a_node_warns_of_its_memory_limit_and_of_throttling,
+        limited::a_node_whose_name_resolves_to_loopback_says_so,
         hosts::asked_for_uring_a_node_refuses_at_once_and_touches_nothing,
         hosts::left_the_choice_a_node_and_its_clients_do_without_io_uring,
         hosts::without_io_uring_each_commit_is_flushed,

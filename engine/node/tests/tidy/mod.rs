@@ -96,7 +96,7 @@ const TOP_FILES_MAX: usize = 12;
 const LONG_FILES: &[&str] = &["engine/raft"];
 
 /// Source files generated from past releases, which are exempt from the style checks.
-const GENERATED: &[&str] = &["a60afe8.rs", "ab2ce7c.rs", "ed5a09c.rs"];
+const GENERATED: &[&str] = &["a60afe8.rs", "ab2ce7c.rs", "ed5a09c.rs", "v8a29883e.rs"];
 
 const COLUMNS_MAX: usize = 100;
 

@@ -23,6 +23,14 @@ pub fn history_name(history: HistoryId) -> String {
 #[must_use]
 pub fn problem(rejected: &Rejected) -> Problem {
     let text = match rejected.mismatch {
+        Mismatch::History { own, other }
+            if own.origin != other.origin && own.origin.min(other.origin) > 0 =>
+        {
+            format!(
+                "its log has another history: it and this node come from different backups or \
+             recoveries. All voters need the same backup and the same --offset-gap. {ADVICE}"
+            )
+        }
         Mismatch::History { own, other } => format!(
             "its log has another history: it has {}, and this node has {}. A first voter was \
              formatted again, or one side was restored or recovered. {ADVICE}",

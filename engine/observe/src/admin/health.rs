@@ -3,12 +3,13 @@
 //! A node is *live* if its process does not need a restart, and *ready* if it participates in a
 //! working quorum. A node that is waiting for its peers is live but not ready, because restarting
 //! it would not help.
+//!
+//! The replica's list of faults (`Signs`) decides which checks fail. This module names and explains
+//! them.
 
-use super::inquiry::{NodeStatus, Silence};
+use super::inquiry::{Details, NodeStatus, Silence};
 use quorate_raft::{Instant, Role};
-use quorate_replica::replica::{
-    CAUGHT_UP_WITHIN_MS, DISK_STALLED_MS, LogSize, QuotaLevel, RepairState, SnapshotFailures,
-};
+use quorate_replica::replica::{Fault, LogSize, QuotaLevel, RepairState, Signs, SnapshotFailures};
 use quorate_security::Guard;
 use serde::Serialize;
 
@@ -53,7 +54,11 @@ pub(super) fn liveness(now: Instant, silence: Option<Silence>) -> Check {
 }
 
 /// Runs the readiness checks that are based on the raft loop's status.
-pub(super) fn readiness(now: Instant, status: Result<&NodeStatus, Silence>) -> Vec<Check> {
+pub(super) fn readiness(
+    now: Instant,
+    status: Result<&NodeStatus, Silence>,
+    details: &Details,
+) -> Vec<Check> {
     let status = match status {
         Ok(status) => status,
         Err(Silence::NotStarted) => {
@@ -71,32 +76,42 @@ pub(super) fn readiness(now: Instant, status: Result<&NodeStatus, Silence>) -> V
     } else {
         Check::new("running", true, "not shutting down")
     };
-    let mut checks = vec![liveness(now, None), running, leader_known(status)];
+    let signs = &Signs {
+        leads: status.role == Role::Leader,
+        hears_leader: status.hears_leader,
+        has_majority: status.has_majority,
+        behind_ms: status.caught_up_at.map(|at| status.at.ms_since(at)),
+        stalled_ms: status.disk_stalled_since.map(|at| status.at.ms_since(at)),
+        is_disk_full: status.is_disk_full,
+        is_majority_full: details.is_majority_full,
+        repair: status.keeping.repair,
+        snapshots_fail: details.failures.reason.is_some(),
+    };
+    let mut leader = leader_known(status);
+    if let Some(cause) = &details.election_wait {
+        leader.says = format!("{}; {cause}", leader.says);
+    }
+    let mut checks = vec![liveness(now, None), running, leader];
     match status.role {
-        Role::Leader => checks.extend([epoch_begun(status), majority(status)]),
-        Role::Follower => checks.extend([leader_heard(status), caught_up(status)]),
+        Role::Leader => checks.extend([epoch_begun(status), majority(signs)]),
+        Role::Follower => checks.extend([leader_heard(signs), caught_up(status, signs)]),
         _ => {}
     }
     checks.extend(log_size(status.log_size));
-    checks.extend(damage(status));
-    checks.extend(disk(status));
+    checks.extend(damage(signs));
+    checks.extend(disk(signs));
     checks
 }
 
 /// Returns a check for log corruption, or `None` if the log is intact. The check passes while a
 /// repair is in progress.
-fn damage(status: &NodeStatus) -> Option<Check> {
-    match status.keeping.repair {
-        RepairState::Sound => None,
-        RepairState::Repairing => {
-            let says = "damaged records are being repaired with those of another voter";
-            Some(Check::new("log", true, says))
-        }
-        RepairState::Lacking => {
-            let says = "DAMAGED: no other voter that responds has the damaged records";
-            Some(Check::new("log", false, says))
-        }
-    }
+fn damage(signs: &Signs) -> Option<Check> {
+    let says = match signs.repair {
+        RepairState::Sound => return None,
+        RepairState::Repairing => "damaged records are being repaired with those of another voter",
+        RepairState::Lacking => "DAMAGED: no other voter that responds has the damaged records",
+    };
+    Some(Check::new("log", !signs.has(Fault::Damaged), says))
 }
 
 /// Returns a failing check if the last snapshot attempt failed, because the log then keeps growing.
@@ -124,14 +139,16 @@ pub(super) fn security(guard: Option<&Guard>) -> Option<Check> {
 }
 
 /// Returns a failing check if the disk is full or stalled.
-fn disk(status: &NodeStatus) -> Option<Check> {
-    if status.is_disk_full {
+fn disk(signs: &Signs) -> Option<Check> {
+    if signs.has(Fault::DiskFull) {
         let says = "FULL: client appends are rejected until disk space is free";
         return Some(Check::new("disk", false, says));
     }
-    let stalled_ms = status.at.ms_since(status.disk_stalled_since?);
+    let stalled_ms = signs.stalled_ms?;
     let says = || format!("STALLED: no write of the log has completed for {stalled_ms} ms");
-    (stalled_ms > DISK_STALLED_MS).then(|| Check::new("disk", false, says()))
+    signs
+        .has(Fault::DiskStalled)
+        .then(|| Check::new("disk", false, says()))
 }
 
 /// Reports the usage of `log.max.bytes`, if it is set. The check always passes, because a full log
@@ -187,18 +204,22 @@ fn epoch_begun(status: &NodeStatus) -> Check {
     }
 }
 
-fn majority(status: &NodeStatus) -> Check {
-    let says = match status.has_majority {
+fn majority(signs: &Signs) -> Check {
+    let has_majority = !signs.has(Fault::NoMajority);
+    if has_majority && signs.has(Fault::MajorityFull) {
+        return Check::new("majority", false, Fault::MajorityFull.to_string());
+    }
+    let says = match has_majority {
         true => "a majority of the voters follows this leader",
         false => {
             "no majority of the voters follows this leader: nothing is committed, and reads wait"
         }
     };
-    Check::new("majority", status.has_majority, says)
+    Check::new("majority", has_majority, says)
 }
 
-fn leader_heard(status: &NodeStatus) -> Check {
-    if status.hears_leader {
+fn leader_heard(signs: &Signs) -> Check {
+    if !signs.has(Fault::NoLeader) {
         return Check::new("fetching", true, "the leader responds");
     }
     Check::new(
@@ -208,12 +229,10 @@ fn leader_heard(status: &NodeStatus) -> Check {
     )
 }
 
-fn caught_up(status: &NodeStatus) -> Check {
+fn caught_up(status: &NodeStatus, signs: &Signs) -> Check {
     let leader = status.leader_high_watermark;
     let behind = leader.map(|leader| leader.0.saturating_sub(status.log_end.0).max(0));
-    let since = status.caught_up_at.map(|at| status.at.ms_since(at));
-    let ok = since.is_some_and(|ms| ms <= CAUGHT_UP_WITHIN_MS);
-    let says = match (behind, since) {
+    let says = match (behind, signs.behind_ms) {
         (None, _) => "the leader has not reported its high watermark yet".to_owned(),
         (Some(0), _) => "all committed records are here".to_owned(),
         (Some(behind), None) => format!("{behind} committed records behind since the start"),
@@ -221,7 +240,7 @@ fn caught_up(status: &NodeStatus) -> Check {
             format!("{behind} committed records behind; last caught up {ms} ms ago")
         }
     };
-    Check::new("caught-up", ok, says)
+    Check::new("caught-up", !signs.has(Fault::Behind), says)
 }
 
 #[cfg(test)]
@@ -284,6 +303,22 @@ pub(super) mod tests {
                 reason: "started",
             },
         }
+    }
+
+    fn readiness(now: Instant, status: Result<&NodeStatus, Silence>) -> Vec<Check> {
+        super::readiness(now, status, &Details::default())
+    }
+
+    #[test]
+    fn a_leader_whose_followers_have_full_disks_is_not_ready() {
+        let leader = status(Role::Leader, Some(1));
+        let details = Details {
+            is_majority_full: true,
+            ..Details::default()
+        };
+        let checks = super::readiness(leader.at, Ok(&leader), &details);
+        let line = checks.last().unwrap().line();
+        assert!(line.starts_with("[-]majority: the disks of"), "{line}");
     }
 
     /// Returns the names of the failing readiness checks.

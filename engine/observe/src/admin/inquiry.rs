@@ -98,6 +98,9 @@ pub(crate) struct Details {
     pub(crate) machine: Option<MachineReport>,
     pub(crate) uncounted_voters: usize,
     pub(crate) is_storing_history_id: bool,
+    pub(crate) is_majority_full: bool,
+    /// What keeps this node from taking part in an election, if anything.
+    pub(crate) election_wait: Option<String>,
     pub(crate) leader_view: Option<LeaderView>,
 }
 
@@ -225,6 +228,10 @@ impl Inquirer {
     #[must_use]
     pub fn last(&self) -> Option<&NodeStatus> {
         self.last.as_ref()
+    }
+
+    pub(super) fn details(&self) -> &Details {
+        &self.details
     }
 
     /// Returns the snapshot failures from the most recent response.

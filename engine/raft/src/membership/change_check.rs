@@ -64,6 +64,19 @@ impl Raft {
         }
     }
 
+    /// Lets a reassignment promote only the given nodes, until the next call. Access control uses
+    /// this to hold back a node that another voter would refuse.
+    #[doc(hidden)]
+    pub fn limit_promotions(&mut self, cleared: Vec<NodeId>) {
+        self.promotable = Some(cleared);
+    }
+
+    pub(crate) fn is_promotable(&self, id: NodeId) -> bool {
+        self.promotable
+            .as_ref()
+            .is_none_or(|cleared| cleared.contains(&id))
+    }
+
     /// Returns the replicas whose responses the requested voter changes are waiting for.
     #[doc(hidden)]
     #[must_use]

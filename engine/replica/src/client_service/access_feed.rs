@@ -55,6 +55,11 @@ impl AccessFeed {
         !self.uncommitted.is_empty()
     }
 
+    /// Returns a log end at which a replica has all current users and ACL rules.
+    pub(super) fn records_end(&self) -> Offset {
+        self.records_end
+    }
+
     /// Returns when to check again that the access tables are current. Checks are frequent enough
     /// to distinguish an idle process from a paused one.
     pub(super) fn deadline(&self) -> Option<Instant> {

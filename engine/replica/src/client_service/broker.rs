@@ -8,7 +8,7 @@ use quorate_net::connection_set::Origin;
 use quorate_net::peers::directory::Directory;
 use quorate_net::raft_wire::Identity;
 use quorate_problems::Problems;
-use quorate_raft::{Endpoint, ErrorCode, LeaderInfo, NodeId, Role};
+use quorate_raft::{Endpoint, ErrorCode, Instant, LeaderInfo, NodeId, Role};
 use quorate_security::Guard;
 use quorate_wire::describe_configs::DescribedConfig;
 use quorate_wire::{BrokerEndpoint, LeaderIdAndEpoch, Uuid};
@@ -65,6 +65,8 @@ pub(crate) struct Broker {
     /// Whether appends are rejected because the node is shutting down.
     pub(super) refuses_appends: bool,
     pub(super) access: AccessFeed,
+    /// The nodes that a reassignment holds back, each with the time at which its wait began.
+    pub(super) held_back: Vec<(NodeId, Instant)>,
 }
 
 impl Broker {
@@ -81,6 +83,7 @@ impl Broker {
             lags: false,
             refuses_appends: false,
             access: AccessFeed::default(),
+            held_back: Vec::new(),
         }
     }
 
@@ -96,6 +99,7 @@ impl Broker {
     pub(super) fn follow_access(&mut self, now: Now, replica: &mut Replica) {
         let guard = self.options.guard.as_deref();
         self.access.follow(now, replica, guard);
+        self.review_promotions(now, replica);
     }
 
     pub(super) fn takes_appends(&self, replica: &Replica) -> bool {

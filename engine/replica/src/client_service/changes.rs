@@ -349,10 +349,13 @@ impl Changes {
                     .responses
                     .push(change.respond(Err(Refusal::new(error, message))));
             }
-            match carry_out(cx.now, cx.replica, &change.kind) {
+            let written = check_promotion(cx, &change.kind).and_then(|()| {
+                carry_out(cx.now, cx.replica, &change.kind)
+                    .map_err(|error| refusal(cx.now, cx.replica, &change.kind, error))
+            });
+            match written {
                 Ok(offset) => change.written = Some(offset),
-                Err(error) => {
-                    let (refusal, may_wait) = refusal(cx.now, cx.replica, &change.kind, error);
+                Err((refusal, may_wait)) => {
                     if !may_wait || change.deadline <= cx.now.instant {
                         cx.responses.push(change.respond(Err(refusal)));
                     } else {
@@ -402,6 +405,25 @@ impl Changes {
             self.try_change(cx, change);
         }
     }
+}
+
+/// Makes the addition of a voter wait while another voter would refuse the node.
+fn check_promotion(cx: &Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
+    if let ChangeKind::Change {
+        change: VoterChange::Add(voter),
+        ..
+    } = kind
+        && cx.replica.raft().voters().get(voter.key.id).is_none()
+        && let Some(message) = cx
+            .broker
+            .promotion_obstacle(cx.now, cx.replica, voter.key.id)
+    {
+        return Err((
+            Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message),
+            true,
+        ));
+    }
+    Ok(())
 }
 
 fn carry_out(

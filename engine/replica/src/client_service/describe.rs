@@ -38,6 +38,9 @@ use quorate_wire::metadata::{
 use quorate_wire::{DESCRIBE_CLIENT_QUOTAS, KRAFT_VERSION_FEATURE, ListenerKind, Uuid};
 use std::collections::BTreeSet;
 
+/// The most problems that a node names as causes for the lack of a leader.
+const CAUSES_MAX: usize = 4;
+
 /// Kafka's error code that tells a client to reconnect through its bootstrap servers.
 const REBOOTSTRAP_REQUIRED: ErrorCode = ErrorCode(129);
 
@@ -464,23 +467,39 @@ fn refused_topic(
     }
 }
 
-/// Builds the DescribeQuorum result of a node that is not the leader.
-fn not_leader(replica: &Replica) -> DescribeQuorumPartitionResponse {
-    let leader = replica.raft().leader_info();
-    DescribeQuorumPartitionResponse {
-        error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        error_message: Some("this node is not the leader of the quorum".to_owned()),
-        leader_id: leader.leader_id.unwrap_or(-1),
-        leader_epoch: leader.epoch,
-        ..Default::default()
-    }
-}
-
 impl Broker {
+    /// Builds the DescribeQuorum result of a node that is not the leader. If the node follows no
+    /// leader, the message names the causes after a colon.
+    fn describe_without_leading(
+        &self,
+        now: Now,
+        replica: &Replica,
+    ) -> DescribeQuorumPartitionResponse {
+        let leader = replica.raft().leader_info();
+        let mut message = "this node is not the leader of the quorum".to_owned();
+        if replica.raft().role() != Role::Follower {
+            let problems = self.options.problems.current(now.instant);
+            let own = replica.election_wait(now.instant).into_iter();
+            let causes: Vec<String> = own
+                .chain(problems.iter().take(CAUSES_MAX).map(ToString::to_string))
+                .collect();
+            if !causes.is_empty() {
+                message = format!("{message}: {}", causes.join(". "));
+            }
+        }
+        DescribeQuorumPartitionResponse {
+            error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            error_message: Some(message),
+            leader_id: leader.leader_id.unwrap_or(-1),
+            leader_epoch: leader.epoch,
+            ..Default::default()
+        }
+    }
+
     /// Builds the DescribeQuorum result for the log's partition.
     fn describe_partition(&self, now: Now, replica: &Replica) -> DescribeQuorumPartitionResponse {
         let Some(quorum) = replica.raft().describe(now.instant) else {
-            return not_leader(replica);
+            return self.describe_without_leading(now, replica);
         };
         let describe = |one: &ReplicaDescription| DescribedReplica {
             replica_id: one.replica.id,

@@ -172,7 +172,9 @@ impl Replica {
         let data_end = self.derived.replay.state().data_end.min(base);
         // Offsets in the gap after a restore belong to lost records, so they must not match.
         let restored = self.snapshot().filter(|_| self.raft.history().origin != 0);
-        let known_from = restored.map_or(data_end, |info| info.tombstones_from.max(data_end));
+        let known_from = restored.map_or(data_end, |info| {
+            info.tombstones_from.min(info.id.offset).max(data_end)
+        });
         check_places(keys, data_end, known_from..=base).map_err(AppendError::Failed)?;
         let Some(index) = self.derived.keys.index.as_mut().filter(|_| is_indexed) else {
             return Ok(());

@@ -96,6 +96,49 @@ impl fmt::Display for Fault {
     }
 }
 
+/// The observations from which a node's faults follow. [`Health`] and `/readyz` both judge a node
+/// through [`Signs::faults`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Signs {
+    pub leads: bool,
+    pub hears_leader: bool,
+    pub has_majority: bool,
+    /// The time since the node was last caught up with a leader, if it ever was.
+    pub behind_ms: Option<u64>,
+    /// The time for which pending writes have made no progress, if there are any.
+    pub stalled_ms: Option<u64>,
+    pub is_disk_full: bool,
+    pub is_majority_full: bool,
+    pub repair: RepairState,
+    pub snapshots_fail: bool,
+}
+
+impl Signs {
+    /// Returns the node's faults, beginning with the most severe.
+    pub fn faults(&self) -> impl Iterator<Item = Fault> {
+        let is_behind = self.behind_ms.is_none_or(|ms| ms > CAUGHT_UP_WITHIN_MS);
+        [
+            (self.is_disk_full, Fault::DiskFull),
+            (self.stalled_ms > Some(DISK_STALLED_MS), Fault::DiskStalled),
+            (!self.leads && !self.hears_leader, Fault::NoLeader),
+            (self.leads && !self.has_majority, Fault::NoMajority),
+            (self.is_majority_full, Fault::MajorityFull),
+            (self.repair == RepairState::Lacking, Fault::Damaged),
+            (!self.leads && is_behind, Fault::Behind),
+            (self.snapshots_fail, Fault::SnapshotsFail),
+        ]
+        .into_iter()
+        .filter_map(|(has, fault)| has.then_some(fault))
+    }
+
+    /// Returns whether the node has `fault`.
+    #[must_use]
+    pub fn has(&self, fault: Fault) -> bool {
+        self.faults().any(|found| found == fault)
+    }
+}
+
 /// Tracks replication lag and flush progress over time, for health checks.
 #[doc(hidden)]
 #[derive(Debug, Default)]
@@ -145,35 +188,23 @@ impl Vitals {
     #[must_use]
     pub fn health(&self, now: Instant, replica: &Replica) -> Health {
         let raft = replica.raft();
-        let leads = raft.role() == Role::Leader;
-        let is_stalled =
-            (self.unflushed_since).is_some_and(|at| now.ms_since(at) > DISK_STALLED_MS);
+        let signs = Signs {
+            leads: raft.role() == Role::Leader,
+            hears_leader: raft.following().is_some_and(|leader| leader.has_fetched),
+            has_majority: raft.leads_for_sure(now) && raft.high_watermark().is_some(),
+            behind_ms: self.caught_up_at.map(|at| now.ms_since(at)),
+            stalled_ms: self.unflushed_since.map(|at| now.ms_since(at)),
+            is_disk_full: replica.is_disk_full(),
+            is_majority_full: raft.is_majority_full(),
+            repair: replica.repair_state(),
+            snapshots_fail: replica.snapshot_failures().reason.is_some(),
+        };
+        // A follower fetches only what comes after its flushed records.
         let keeps_up =
-            (self.caught_up_at).is_some_and(|at| now.ms_since(at) <= CAUGHT_UP_WITHIN_MS);
-        let hears_leader = raft.following().is_some_and(|leader| leader.has_fetched);
-        let has_majority = raft.leads_for_sure(now) && raft.high_watermark().is_some();
-        let faults = [
-            (replica.is_disk_full(), Fault::DiskFull),
-            (is_stalled, Fault::DiskStalled),
-            (!leads && !hears_leader, Fault::NoLeader),
-            (leads && !has_majority, Fault::NoMajority),
-            (raft.is_majority_full(), Fault::MajorityFull),
-            (
-                replica.repair_state() == RepairState::Lacking,
-                Fault::Damaged,
-            ),
-            (!leads && !keeps_up, Fault::Behind),
-            (
-                replica.snapshot_failures().reason.is_some(),
-                Fault::SnapshotsFail,
-            ),
-        ];
+            signs.hears_leader && !signs.has(Fault::Behind) && !signs.has(Fault::DiskStalled);
         Health {
-            fault: faults
-                .into_iter()
-                .find_map(|(has, fault)| has.then_some(fault)),
-            // A follower fetches only what comes after its flushed records.
-            is_current: has_majority || hears_leader && keeps_up && !is_stalled,
+            fault: signs.faults().next(),
+            is_current: signs.has_majority || keeps_up,
             is_disk_full: replica.is_disk_full(),
             uncounted_voters: raft.uncounted_voters(now).count(),
             states_differ: replica

@@ -64,6 +64,10 @@ impl Replica {
         self.raft.on_change_requested();
     }
 
+    pub(crate) fn limit_promotions(&mut self, cleared: Vec<NodeId>) {
+        self.raft.limit_promotions(cleared);
+    }
+
     /// Adds, removes or updates one voter. See
     /// [`Raft::change_voters`](quorate_raft::Raft::change_voters).
     ///

@@ -118,6 +118,10 @@ struct State {
 }
 
 impl State {
+    fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        self.ways.get(&(from, to)).is_some_and(|way| way.is_cut)
+    }
+
     /// Starts or stops listening on the ports of `voter`, according to `closed`. Shutting down a
     /// listening socket interrupts `accept` and refuses connections, but keeps the port bound.
     fn update_listeners(&self, voter: NodeId) {
@@ -288,7 +292,11 @@ impl Shared {
         if let Some(ear) = &mut to_requests {
             ear.hear(&first);
         }
-        self.wait_while_cut(peer, voter);
+        // A connection that is not forwarded yet ends when its port closes, as in a real backlog.
+        self.wait_while(|state| state.is_cut(peer, voter) && !state.closed.contains(&voter));
+        if self.state().closed.contains(&voter) {
+            return Ok(());
+        }
         let mut listener = TcpStream::connect(("127.0.0.1", target))?;
         listener.set_nodelay(true)?;
         requester.set_nodelay(true)?;
@@ -322,7 +330,7 @@ impl Shared {
     }
 
     fn wait_while_cut(&self, from: NodeId, to: NodeId) {
-        self.wait_while(|state| state.ways.get(&(from, to)).is_some_and(|way| way.is_cut));
+        self.wait_while(|state| state.is_cut(from, to));
     }
 
     /// Sleeps for the time that `count` bytes take under the link's bandwidth limit, if any. The

@@ -204,6 +204,29 @@ impl ConnectionSecurity {
         list.into()
     }
 
+    /// Reduces a denied request to the consumer groups that the client may use, if there are any.
+    /// The request may then be served. Returns the refusal of the other groups.
+    #[doc(hidden)]
+    pub fn remove_denied_groups(
+        &self,
+        now: Instant,
+        request: &mut ApiRequest,
+        version: i16,
+    ) -> Option<ApiResponse> {
+        let known = self.known.as_ref()?;
+        let (guard, kind) = (&known.gate.guard, known.gate.listener().kind);
+        if missing_permission(kind, request, guard.settings.node_id, known.rights).is_some() {
+            return None;
+        }
+        let (allowed, denied) =
+            guard.split_by_group((known.principal.as_ref()?, known.host), request)?;
+        let refusal = refusals::denied(kind, &denied, version)?;
+        known.is_allowed(now, &allowed).then(|| {
+            *request = allowed;
+            refusal
+        })
+    }
+
     /// Builds the error response to a backup request from a `quorate` command older than 0.4.0.
     ///
     /// Such a backup would silently omit the users and ACL rules stored in the log. Returns `None`

@@ -16,10 +16,11 @@ use super::change::Change;
 use super::logged::lists;
 use super::logged::marker::rules_at_switch;
 use super::logged::view::View;
+use super::protection::Protection;
 use super::restored::finish_restore;
 use super::rules::Rule;
 use super::state::{KnownVoter, State, Voters, authorizer_checksum};
-use super::unswitched::missing::{FileSet, LOADED_NAME, LockoutStatus, Missing};
+use super::unswitched::missing::{FileSet, LockoutStatus, Missing};
 use crate::SecurityError;
 use crate::client::ClientSecurity;
 use crate::login::users::UserChange;
@@ -54,6 +55,8 @@ pub(super) struct Observations {
     pub(super) voters: Vec<NodeId>,
     /// When each node was first seen with different users or ACL rules.
     differs_since: BTreeMap<NodeId, Instant>,
+    /// The checksums of the files and of the authorizer settings that each voter last reported.
+    checksums: BTreeMap<NodeId, (i64, i64)>,
     pub(super) missing: Missing,
     pub(super) lockout_status: LockoutStatus,
     /// The first error from the last reload.
@@ -121,16 +124,12 @@ impl Guard {
         };
 
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
+        guard.seen().missing.allows_downgrade = guard.settings.allows_downgrade();
         if let Some(dir) = &guard.data_dir {
             finish_restore(&guard.settings, dir)?;
-            let loaded = FileSet::loaded_in(dir);
-            guard.seen().missing.loaded = loaded;
-            if loaded.rules && guard.settings.rules_file.is_none() {
-                tracing::warn!(
-                    "this node had access rules, and now each client has all rights. Set \
-                     authorizer.class.name again, or remove {LOADED_NAME} if that is meant"
-                );
-            }
+            let source = format!("the data directory {} has enforced", dir.display());
+            Protection::recorded(dir).check(&guard.settings, &source)?;
+            guard.seen().missing.loaded = FileSet::loaded_in(dir);
         } else {
             // No raft loop will name a leader.
             let id = guard.settings.node_id;
@@ -321,6 +320,24 @@ impl Guard {
         seen.voters.iter().copied().find(is_unknown)
     }
 
+    /// Returns the principal and the address with which `node` last connected.
+    pub(super) fn identity_of(&self, node: NodeId) -> Option<(Principal, IpAddr)> {
+        self.seen().nodes.get(&node).cloned()
+    }
+
+    /// Returns whether `voter` last reported the same security files and authorizer settings as
+    /// this node has now, or `None` if it has reported none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_same_settings(&self, voter: NodeId) -> Option<bool> {
+        let (files, authorizer) = *self.seen().checksums.get(&voter)?;
+        // Older releases send 0 for a checksum that they lack.
+        Some(
+            [0, self.checksum()].contains(&files)
+                && [0, self.authorizer_checksum].contains(&authorizer),
+        )
+    }
+
     /// Returns the voters that have connected, with their principals and addresses.
     pub(super) fn known_voters(&self) -> Vec<KnownVoter> {
         let seen = self.seen();
@@ -345,6 +362,9 @@ impl Guard {
         let differs = |own: i64, other: i64| own != 0 && other != 0 && own != other;
         let has_other_files = differs(self.checksum(), files);
         let mut seen = self.seen();
+        if seen.voters.contains(&node) {
+            seen.checksums.insert(node, (files, authorizer));
+        }
         if !has_other_files && !differs(self.authorizer_checksum, authorizer) {
             if seen.differs_since.remove(&node).is_some() {
                 self.problems.resolve(ProblemKind::DifferentRights, node);

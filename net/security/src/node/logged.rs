@@ -20,9 +20,10 @@ mod invariants;
 pub(super) mod lists;
 pub(super) mod local;
 pub(super) mod marker;
+pub(super) mod promotion;
 mod requests;
 pub(super) mod switch;
-mod tables;
+pub(super) mod tables;
 #[cfg(test)]
 mod tests;
 pub(super) mod view;

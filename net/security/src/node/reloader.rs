@@ -10,7 +10,7 @@ use super::logged::drift::DriftDetector;
 use super::rewrite::{changed, rewrite};
 use super::state::State;
 use crate::SecurityError;
-use crate::files::Contents;
+use crate::tls::reload::{ReloadSchedule, WARN_DAYS};
 use crate::tls::stores::now_s;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,16 +23,8 @@ const ITERATION_WAIT: Duration = Duration::from_millis(200);
 /// The number of idle iterations between polls of the files.
 const POLL_ITERATIONS: u32 = 10;
 
-/// The interval in seconds between retries of a failed reload. A retry can succeed even with
-/// unchanged files, because a certificate's validity period may have begun.
-const RETRY_S: i64 = 30;
-
 /// The capacity of the change queue.
 const CHANGES_MAX: usize = 64;
-
-/// The number of days before a certificate expires at which daily warnings start.
-const WARN_DAYS: i64 = 30;
-const DAY_S: i64 = 86_400;
 
 /// A handle that receives the result of a file change once it is written and in effect.
 #[doc(hidden)]
@@ -59,14 +51,11 @@ impl Written {
 pub struct Reloader {
     guard: Arc<Guard>,
     changes: Receiver<QueuedChange>,
-    /// The file contents at the previous poll.
-    seen: Contents,
+    schedule: ReloadSchedule,
     /// The errors of the previous load, kept to avoid logging them repeatedly.
     faults: Vec<String>,
     drift: DriftDetector,
     idle_iterations: u32,
-    loaded_s: i64,
-    warned_s: i64,
 }
 
 impl Reloader {
@@ -75,16 +64,13 @@ impl Reloader {
     pub fn new(guard: Arc<Guard>) -> Self {
         let (sender, changes) = sync_channel(CHANGES_MAX);
         *guard.changes.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
-        let seen = guard.state().files.again();
         Self {
             guard,
             changes,
-            seen,
+            schedule: ReloadSchedule::default(),
             faults: Vec::new(),
             drift: DriftDetector::default(),
             idle_iterations: 0,
-            loaded_s: 0,
-            warned_s: 0,
         }
     }
 
@@ -121,11 +107,8 @@ impl Reloader {
     /// Polls the files, and reloads changed ones once they are stable, since a write may be in
     /// progress.
     fn poll(&mut self, must_load: bool) {
-        let now = self.guard.state().files.again();
-        let is_steady = now == self.seen;
-        let has_changed = must_load || (is_steady && now != self.guard.state().files);
-        self.seen = now;
-        if has_changed || (!self.faults.is_empty() && now_s() - self.loaded_s >= RETRY_S) {
+        let has_changed = self.schedule.has_changed(&self.guard.state().files) || must_load;
+        if has_changed || self.schedule.is_retry_due() {
             self.load(has_changed);
         }
         self.guard.set_notice(self.drift.poll(&self.guard));
@@ -134,7 +117,7 @@ impl Reloader {
     fn load(&mut self, has_changed: bool) {
         let faults = self.guard.reload();
         let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
-        self.loaded_s = now_s();
+        self.schedule.on_loaded(faults.is_empty());
         if !has_changed && faults == self.faults {
             return;
         }
@@ -161,7 +144,6 @@ impl Reloader {
             false => tracing::info!("in use now: {}", summary(&state)),
         }
         self.faults = faults;
-        self.warned_s = 0;
     }
 
     fn write(&self, change: &Change) -> Result<(), SecurityError> {
@@ -182,12 +164,10 @@ impl Reloader {
     }
 
     fn warn_of_expiry(&mut self) {
-        let now_s = now_s();
-        if now_s - self.warned_s < DAY_S {
+        if !self.schedule.take_warning_turn() {
             return;
         }
-        self.warned_s = now_s;
-        for (listener, days) in self.guard.days_left(now_s * 1000) {
+        for (listener, days) in self.guard.days_left(now_s() * 1000) {
             if days < WARN_DAYS {
                 tracing::warn!(
                     listener,
@@ -196,16 +176,8 @@ impl Reloader {
                 );
             }
         }
-        for (authority, ends_s) in &self.guard.state().listeners.authorities {
-            let days = (ends_s - now_s).div_euclid(DAY_S);
-            if days < WARN_DAYS {
-                tracing::warn!(
-                    authority,
-                    days,
-                    "the authority of this node's certificate ends soon. Clients then refuse the \
-                     node. Change the authority"
-                );
-            }
+        for warning in self.guard.state().listeners.expiry_warnings() {
+            tracing::warn!("{warning}");
         }
     }
 }

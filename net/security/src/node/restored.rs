@@ -1,6 +1,8 @@
 //! Keeps restored records inaccessible until their ACL rules are back in place.
 
 use super::logged::backups::SavedAccess;
+use super::logged::marker::MARKER_NAME;
+use super::protection::Protection;
 use super::rewrite::replace;
 use super::unswitched::missing::{FileSet, LOADED_NAME};
 use crate::SecurityError;
@@ -45,28 +47,45 @@ pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
     replace(&dir.join(RESTORED_NAME), text)
 }
 
+/// Records the protection that the records of a backup need. Call this before they are copied to
+/// `dir`, so that no crash leaves them there unprotected.
+///
+/// # Errors
+/// Fails if the directory cannot be written.
+#[doc(hidden)]
+pub fn prepare_restore(settings: &NodeSettings, dir: &Path, saved: &SavedAccess) -> io::Result<()> {
+    note_restore(dir, saved)?;
+    demand_rules(settings, dir)?;
+    Protection::record(settings, dir)?;
+    // The node then takes its own right from the restored log, and needs no ACL file.
+    if saved.is_in_log && !saved.is_withheld && !dir.join(MARKER_NAME).exists() {
+        replace(&dir.join(MARKER_NAME), "")?;
+    }
+    Ok(())
+}
+
 /// Runs the checks deferred by [`note_restore`], if this is the first start after a restore.
 pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
     let note = dir.join(RESTORED_NAME);
     if !note.exists() {
         return Ok(());
     }
-    if settings.rules_file.is_none() && !fs::read(&note).is_ok_and(|text| text.is_empty()) {
-        return Err(SecurityError::new(format!(
-            "authorizer.class.name is not set, so no rule would protect the restored records. \
-             Start with the security settings of the old quorum, or remove {}",
-            note.display()
-        )));
+    let rules = Protection {
+        rules: true,
+        ..Protection::default()
+    };
+    if !fs::read(&note).is_ok_and(|text| text.is_empty()) {
+        rules.check(settings, "the quorum of the restored backup had")?;
     }
-    let rules = dir.join("acls.txt");
-    if settings.rules_file.is_none() && rules.exists() {
-        return Err(SecurityError::new(format!(
-            "authorizer.class.name is not set, so {} would not protect the restored records. \
-             Start with the security settings of the old quorum, or remove that file",
-            rules.display()
-        )));
+    let file = dir.join("acls.txt");
+    if file.exists() {
+        rules.check(settings, &format!("{} has", file.display()))?;
     }
-    let finished = demand_rules(settings, dir).and_then(|_| fs::remove_file(note));
+    // The lasting record must exist before the note is removed.
+    Protection::recorded(dir).check(settings, "the backup was restored with")?;
+    let finished = Protection::record(settings, dir)
+        .and_then(|()| demand_rules(settings, dir))
+        .and_then(|_| fs::remove_file(note));
     finished.map_err(|error| {
         let dir = dir.display();
         SecurityError::new(format!("cannot write to {dir}: {error}. Check its owner"))

@@ -69,7 +69,8 @@ impl fmt::Display for RuleRef<'_> {
             (_, name) => write!(f, ":{name}")?,
         }
         let principal = written_principal(self.principal, self.is_deny);
-        write!(f, " {} {principal}", self.host_text())
+        let host = self.host.map_or("*".to_owned(), |host| host.to_string());
+        write!(f, " {host} {principal}")
     }
 }
 
@@ -117,8 +118,15 @@ impl<'a> RuleRef<'a> {
             || self.resource == CLUSTER && self.is_deny && self.operation == Operation::All
     }
 
+    /// Spells the host as Java does, which is the only spelling that has an effect in Kafka.
     fn host_text(&self) -> String {
-        self.host.map_or("*".to_owned(), |host| host.to_string())
+        match self.host {
+            None => "*".to_owned(),
+            Some(IpAddr::V4(address)) => address.to_string(),
+            Some(IpAddr::V6(address)) => {
+                address.segments().map(|part| format!("{part:x}")).join(":")
+            }
+        }
     }
 
     fn permission(&self) -> i8 {

@@ -20,7 +20,8 @@ use quorate_raft::NodeId;
 use quorate_storage::AccessTables;
 use quorate_wire::ListenerKind;
 use quorate_wire::right::{Operation, Resource};
-use std::collections::{BTreeMap, BTreeSet};
+use rustls::pki_types::CertificateDer;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
@@ -56,13 +57,14 @@ pub struct Listeners {
     /// The settings for connecting to other voters.
     pub(super) peers: ClientSecurity,
     /// The principal as which other voters see this node.
-    own_principal: Principal,
+    pub(super) own_principal: Principal,
     /// A certificate problem that may cause some peers or clients to reject this node.
     pub(super) doubt: Option<SecurityError>,
     /// Each TLS listener's name and certificate expiry, in Unix seconds.
     pub(super) expiries: Vec<(String, i64)>,
-    /// The expiry of each issuing CA in Unix seconds, by subject.
-    pub authorities: BTreeMap<String, i64>,
+    /// The other certificates that the node relies on: each trust store, and its own chain for
+    /// calling peers.
+    relied_on: Vec<Vec<CertificateDer<'static>>>,
 }
 
 /// An immutable snapshot of the certificates, users and ACL rules loaded from files.
@@ -302,14 +304,22 @@ impl State {
 }
 
 impl Listeners {
+    /// Returns a warning for each trusted certificate or client certificate that expires soon.
+    pub fn expiry_warnings(&self) -> BTreeSet<String> {
+        self.relied_on
+            .iter()
+            .flat_map(|store| tls::reload::expiry_warnings(store))
+            .collect()
+    }
+
     fn load(settings: &NodeSettings, files: &Files) -> Result<Self, SecurityError> {
         let (mut gates, mut expiries) = (Vec::new(), Vec::new());
-        let (mut authorities, mut signing_fault) = (BTreeMap::new(), None);
+        let (mut relied_on, mut signing_fault) = (Vec::new(), None);
         for listener in &settings.listeners {
             let (gate, facts) = load_listener(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
             expiries.extend(facts.ends_s.map(|at| (listener.name.clone(), at)));
-            authorities.extend(facts.authorities);
+            relied_on.push(facts.trusted);
             signing_fault = signing_fault.or(facts.unable_to_sign.map(|subject| {
                 SecurityError::new(format!(
                     "listener {}: Java's clients refuse the certificate of {subject}. Make it \
@@ -320,13 +330,21 @@ impl Listeners {
             gates.push(gate);
         }
         let (peers, own_principal) = load_peers(settings, files, &gates)?;
+        if let Some(listener) = settings
+            .raft_listener()
+            .filter(|listener| listener.protocol.is_encrypted())
+        {
+            let stores =
+                Stores::read_for_client(&|key| settings.value(&listener.name, key), files)?;
+            relied_on.extend(stores.identity.map(|identity| identity.chain));
+        }
         Ok(Self {
             doubt: try_own_listener(settings, files, &gates)?.or(signing_fault),
             gates,
             peers,
             own_principal,
             expiries,
-            authorities,
+            relied_on,
         })
     }
 }

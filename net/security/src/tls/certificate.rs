@@ -43,6 +43,7 @@ pub(crate) struct Details {
     pub(crate) may_sign: bool,
     /// The distinguished name of the issuer.
     pub(crate) issuer: String,
+    pub(crate) public_key: Vec<u8>,
     /// The start of the validity period, in Unix seconds.
     pub(crate) not_before_s: i64,
     pub(crate) not_after_s: i64,
@@ -74,6 +75,7 @@ impl Details {
             is_for_clients: is_for_tls && purposes.is_none_or(|all| all.client_auth || all.any),
             may_sign: usage.is_none_or(|usage| usage.digital_signature()),
             issuer: name(certificate.issuer(), text_of),
+            public_key: certificate.public_key().raw.to_vec(),
             not_before_s: validity.not_before.timestamp(),
             not_after_s: validity.not_after.timestamp(),
         })
@@ -92,6 +94,13 @@ impl Details {
             ))
         })
     }
+}
+
+/// Returns the common name of a certificate. As in Go, the last one counts if there are several.
+#[must_use]
+pub fn common_name(der: &[u8]) -> Option<String> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    text_of(certificate.subject().iter_common_name().last()?).filter(|name| !name.is_empty())
 }
 
 /// A function that decodes an attribute value as a string, if possible.
@@ -216,7 +225,9 @@ mod tests {
                 .distinguished_name
                 .push(DnType::CommonName, value);
             let signed = parameters.self_signed(&KeyPair::generate().unwrap());
-            let details = Details::read(signed.unwrap().der()).unwrap();
+            let der = signed.unwrap().der().clone();
+            assert_eq!(common_name(&der).as_deref(), subject.strip_prefix("CN="));
+            let details = Details::read(&der).unwrap();
             assert_eq!(
                 (&*details.subject, &*details.former_subject),
                 (subject, former)

@@ -5,14 +5,16 @@
 //! module lets webpki search for paths, and accepts a path only if every issuer on it is entitled
 //! to sign. After a rejected path the search continues, so an expired CA does not hide its renewal.
 
+use super::constraints::{allows_host, allows_uris};
+use super::masked::{Masked, OverOriginal, original_of, signed_part};
 use super::refusal::Refusal;
 use crate::SecurityError;
 use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
 use rustls::{CertificateError, DistinguishedName, Error, OtherError};
 use std::cell::Cell;
 use std::sync::Arc;
-use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
 
 /// The side of a connection that a certificate must be valid for.
@@ -21,6 +23,27 @@ pub(crate) enum Purpose {
     Client,
     Server,
 }
+
+impl ExtendedKeyUsageValidator for Purpose {
+    /// Unlike webpki's own check, this one accepts `anyExtendedKeyUsage`.
+    fn validate(&self, usages: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        const ANY: &[usize] = &[2, 5, 29, 37, 0];
+        let wanted = match self {
+            Self::Client => webpki::KeyUsage::CLIENT_AUTH_REPR,
+            Self::Server => webpki::KeyUsage::SERVER_AUTH_REPR,
+        };
+        let usages: Vec<_> = usages
+            .map(|usage| Ok(usage?.to_decoded_oid()))
+            .collect::<Result<_, webpki::Error>>()?;
+        match usages.is_empty() || usages.iter().any(|usage| usage == wanted || usage == ANY) {
+            true => Ok(()),
+            false => Err(WRONG_PURPOSE),
+        }
+    }
+}
+
+#[allow(deprecated)] // the newer variant needs a context that adds nothing to our message
+const WRONG_PURPOSE: webpki::Error = webpki::Error::RequiredEkuNotFound;
 
 /// The certificates of a trust store.
 #[derive(Debug)]
@@ -38,7 +61,10 @@ impl TrustStore {
     ) -> Result<Self, SecurityError> {
         let anchors = certificates
             .iter()
-            .map(|der| webpki::anchor_from_trusted_cert(der).map(|anchor| anchor.to_owned()))
+            .map(|der| {
+                webpki::anchor_from_trusted_cert(&Masked::new(der).copy)
+                    .map(|anchor| anchor.to_owned())
+            })
             .collect::<Result<_, _>>()
             .map_err(|error| {
                 SecurityError::new(format!("a trusted certificate cannot be used: {error}"))
@@ -60,33 +86,48 @@ impl TrustStore {
         subjects.map(DistinguishedName::in_sequence).collect()
     }
 
-    /// Checks that a valid chain leads from `leaf` to a trusted CA. Host names are not checked.
+    /// Checks that a valid chain leads from `leaf` to a trusted CA. `common_name_host` is a
+    /// host name that the leaf has only as its common name, to which name constraints apply too.
     pub(super) fn verify_chain(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         purpose: Purpose,
+        common_name_host: Option<&str>,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let leaf = EndEntityCert::try_from(leaf).map_err(convert_error)?;
-        let usage = match purpose {
-            Purpose::Client => KeyUsage::client_auth(),
-            Purpose::Server => KeyUsage::server_auth(),
-        };
+        let mut chain = vec![Masked::new(leaf)];
+        chain.extend(intermediates.iter().map(|der| Masked::new(der)));
+        let chain = &chain[..];
+        let leaf = EndEntityCert::try_from(&chain[0].copy).map_err(convert_error)?;
+        let intermediates: Vec<_> = chain[1..]
+            .iter()
+            .map(|masked| CertificateDer::from(&*masked.copy))
+            .collect();
+        let algorithms: Vec<_> = self
+            .algorithms
+            .all
+            .iter()
+            .map(|&algorithm| OverOriginal { algorithm, chain })
+            .collect();
+        let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
+            algorithms.iter().map(|algorithm| algorithm as _).collect();
         // An error of webpki cannot carry a message, so the reason is kept here.
         let rejection = Cell::new(None);
         let check_path = |path: &VerifiedPath<'_>| {
-            self.check_issuers(path, purpose, now).map_err(|reason| {
-                rejection.set(Some(reason));
-                webpki::Error::UnknownIssuer
-            })
+            check_issuers(&self.originals(path, chain), purpose, common_name_host, now).map_err(
+                |reason| {
+                    rejection.set(Some(reason));
+                    webpki::Error::UnknownIssuer
+                },
+            )
         };
         leaf.verify_for_usage(
-            self.algorithms.all,
+            &algorithms,
             &self.anchors,
-            intermediates,
+            &intermediates,
             now,
-            usage,
+            purpose,
             None,
             Some(&check_path),
         )
@@ -97,36 +138,65 @@ impl TrustStore {
         })
     }
 
-    fn check_issuers(
-        &self,
-        path: &VerifiedPath<'_>,
-        purpose: Purpose,
-        now: UnixTime,
-    ) -> Result<(), String> {
+    /// Returns the unmasked certificates of a path, from the leaf to the root.
+    fn originals<'a>(&'a self, path: &VerifiedPath<'_>, chain: &[Masked<'a>]) -> Vec<&'a [u8]> {
         // Anchors are compared by address, because a CA and its renewal yield equal anchors.
         let index = self
             .anchors
             .iter()
             .position(|anchor| std::ptr::eq(anchor, path.anchor()));
         let root = &self.certificates[index.expect("a path ends at one of the given anchors")];
-        let intermediates = path.intermediate_certificates().map(webpki::Cert::der);
-        for (cas_below, der) in (0..).zip(intermediates.chain([CertificateDer::from(&**root)])) {
-            let (_, issuer) = X509Certificate::from_der(&der)
-                .map_err(|error| format!("an issuer of its certificate cannot be read: {error}"))?;
-            check_issuer(&issuer, cas_below, purpose, now).map_err(|fault| {
-                let subject = issuer.subject().to_string();
-                format!("its certificate depends on the issuer {subject:?}, which {fault}")
-            })?;
-        }
-        Ok(())
+        let intermediates = path.intermediate_certificates().map(|masked| {
+            original_of(chain, signed_part(&masked.der())).expect("webpki got only masked copies")
+        });
+        [chain[0].original]
+            .into_iter()
+            .chain(intermediates)
+            .chain([&**root])
+            .collect()
     }
 }
 
-/// Checks that `issuer` may sign a chain that has `cas_below` intermediate CAs below it.
+fn check_issuers(
+    path: &[&[u8]],
+    purpose: Purpose,
+    common_name_host: Option<&str>,
+    now: UnixTime,
+) -> Result<(), String> {
+    let path: Vec<_> = path
+        .iter()
+        .map(|der| X509Certificate::from_der(der).map(|(_, certificate)| certificate))
+        .collect::<Result<_, _>>()
+        .map_err(|error| format!("a certificate of its chain cannot be read: {error}"))?;
+    // Policies are not tracked along a path, so a demand for one cannot be checked.
+    if path[..path.len() - 1].iter().any(requires_policy) {
+        return Err(
+            "its chain has requireExplicitPolicy, which is not supported. Use another issuer"
+                .to_owned(),
+        );
+    }
+    for (index, issuer) in path.iter().enumerate().skip(1) {
+        check_issuer(issuer, &path[..index], purpose, common_name_host, now).map_err(|fault| {
+            let subject = issuer.subject().to_string();
+            format!("its certificate depends on the issuer {subject:?}, which {fault}")
+        })?;
+    }
+    Ok(())
+}
+
+fn requires_policy(certificate: &X509Certificate<'_>) -> bool {
+    certificate.extensions().iter().any(|extension| {
+        matches!(extension.parsed_extension(), ParsedExtension::PolicyConstraints(constraints)
+            if constraints.require_explicit_policy.is_some())
+    })
+}
+
+/// Checks that `issuer` may sign the certificates `below` it, of which the first is the leaf.
 fn check_issuer(
     issuer: &X509Certificate<'_>,
-    cas_below: u32,
+    below: &[X509Certificate<'_>],
     purpose: Purpose,
+    common_name_host: Option<&str>,
     now: UnixTime,
 ) -> Result<(), &'static str> {
     // Version 1 has no extensions. As in OpenSSL, such a certificate is a CA if it is a root.
@@ -141,12 +211,18 @@ fn check_issuer(
     if now_s < issuer.validity().not_before.timestamp() {
         return Err("is not valid yet. Check the clocks");
     }
+    if issuer.key_usage().is_err()
+        || issuer.extended_key_usage().is_err()
+        || issuer.name_constraints().is_err()
+    {
+        return Err("has a restriction that cannot be read. Use another issuer");
+    }
     for extension in issuer.extensions() {
         match extension.parsed_extension() {
             ParsedExtension::BasicConstraints(constraints)
                 if constraints
                     .path_len_constraint
-                    .is_some_and(|limit| cas_below > limit) =>
+                    .is_some_and(|limit| below.len() - 1 > limit as usize) =>
             {
                 return Err("allows fewer intermediate CAs (pathlen). Use a shorter chain");
             }
@@ -162,9 +238,27 @@ fn check_issuer(
                 }
                 _ => {}
             },
-            ParsedExtension::UnsupportedExtension { .. } | ParsedExtension::ParseError { .. }
-                if extension.critical =>
+            ParsedExtension::NameConstraints(constraints)
+                if !below
+                    .iter()
+                    .all(|certificate| allows_uris(constraints, certificate))
+                    || common_name_host.is_some_and(|host| !allows_host(constraints, host)) =>
             {
+                return Err(
+                    "does not allow one of its names (nameConstraints). Use another issuer",
+                );
+            }
+            ParsedExtension::BasicConstraints(_)
+            | ParsedExtension::KeyUsage(_)
+            | ParsedExtension::ExtendedKeyUsage(_)
+            | ParsedExtension::NameConstraints(_)
+            | ParsedExtension::SubjectAlternativeName(_)
+            | ParsedExtension::CRLDistributionPoints(_)
+            | ParsedExtension::CertificatePolicies(_)
+            | ParsedExtension::PolicyMappings(_)
+            | ParsedExtension::PolicyConstraints(_)
+            | ParsedExtension::InhibitAnyPolicy(_) => {}
+            _ if extension.critical => {
                 return Err("has an unsupported critical extension. Use another issuer");
             }
             _ => {}
@@ -182,7 +276,7 @@ fn convert_error(error: webpki::Error) -> Error {
         Pki::CertExpired { .. } | Pki::InvalidCertValidity => CertificateError::Expired,
         Pki::UnknownIssuer => CertificateError::UnknownIssuer,
         Pki::InvalidSignatureForPublicKey => CertificateError::BadSignature,
-        Pki::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        _ if error == WRONG_PURPOSE => CertificateError::InvalidPurpose,
         Pki::UnsupportedSignatureAlgorithmContext(context) => {
             CertificateError::UnsupportedSignatureAlgorithmContext {
                 signature_algorithm_id: context.signature_algorithm_id,

@@ -107,8 +107,11 @@ impl Channel {
 
     /// Fails if the listener no longer trusts the certificate that the client has shown.
     pub(crate) fn review_client(&mut self, side: &ListenerSide) -> Result<(), SecurityError> {
-        self.shown()
-            .map_or(Ok(()), |(basis, chain)| basis.review_client(side, chain))
+        self.shown().map_or(Ok(()), |(basis, chain)| {
+            basis
+                .review_client(side, chain)
+                .map_err(super::trust::no_longer_trusted)
+        })
     }
 
     /// Fails if the client no longer trusts the certificate that `host` has shown.
@@ -118,7 +121,9 @@ impl Channel {
         host: &str,
     ) -> Result<(), SecurityError> {
         self.shown().map_or(Ok(()), |(basis, chain)| {
-            basis.review_server(side, &server_name(host)?, chain)
+            basis
+                .review_server(side, &server_name(host)?, chain)
+                .map_err(super::trust::no_longer_trusted)
         })
     }
 

@@ -71,8 +71,24 @@ pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, S
     Ok(found)
 }
 
+/// Parses the certificates in PEM text, and skips blocks of any other kind, as Go does.
+///
+/// # Errors
+/// Fails if a block is incomplete or malformed.
+pub fn certificates_among_blocks(
+    text: &str,
+) -> Result<Vec<CertificateDer<'static>>, SecurityError> {
+    blocks(text)
+        .filter(|block| !matches!(block, Ok((label, _)) if *label != "CERTIFICATE"))
+        .map(|block| Ok(block?.1.into()))
+        .collect()
+}
+
 /// Parses the first private key in PEM text, decrypting it if needed.
-pub(crate) fn private_key(
+///
+/// # Errors
+/// Fails if there is no key that can be read.
+pub fn private_key(
     text: &str,
     password: Option<&str>,
 ) -> Result<PrivateKeyDer<'static>, SecurityError> {

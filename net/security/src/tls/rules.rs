@@ -1,8 +1,10 @@
 //! Checks certificates against revocation lists and allowed names.
 
+use super::certificate::common_name;
+use super::masked::Masked;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName};
+use rustls::pki_types::{CertificateRevocationListDer, ServerName};
 use rustls::server::ParsedCertificate;
 use std::collections::BTreeSet;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
@@ -52,13 +54,11 @@ impl CertificateRules {
             return Ok(());
         }
         let der = chain.first().ok_or("it has no certificate")?.as_ref();
-        let (_, own) = parse_x509_certificate(der).map_err(unreadable)?;
-        let name = own.subject().iter_common_name().last();
-        let name = name.and_then(|name| name.as_str().ok()).unwrap_or_default();
-        if !self.common_names.is_empty() && !self.common_names.iter().any(|one| one == name) {
+        let name = common_name(der).unwrap_or_default();
+        if !self.common_names.is_empty() && !self.common_names.contains(&name) {
             return Err(format!("its common name {name:?} is not allowed"));
         }
-        let der = CertificateDer::from(der);
+        let der = Masked::new(der).copy;
         let parsed = ParsedCertificate::try_from(&der).map_err(unreadable)?;
         let is_for = |host| verify_server_name(&parsed, host).is_ok();
         match self.host_names.is_empty() || self.host_names.iter().any(is_for) {
@@ -69,7 +69,7 @@ impl CertificateRules {
 
     /// Rejects a chain that contains a revoked serial number. The CRL's issuer is ignored, so that
     /// no list is skipped by mistake.
-    pub(crate) fn check_revocation(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
+    fn check_revocation(&self, chain: &[impl AsRef<[u8]>]) -> Result<(), String> {
         for der in chain.iter().filter(|_| !self.revoked_serials.is_empty()) {
             let (_, one) = parse_x509_certificate(der.as_ref()).map_err(unreadable)?;
             if self.revoked_serials.contains(&one.serial.to_bytes_be()) {

@@ -90,33 +90,20 @@ pub(crate) struct Stores {
 pub(crate) struct CertificateFacts {
     /// The earliest expiry in the certificate chain, in Unix seconds.
     pub(crate) ends_s: Option<i64>,
-    /// The subject and expiry of each issuing CA.
-    pub(crate) authorities: Vec<(String, i64)>,
+    pub(crate) trusted: Vec<CertificateDer<'static>>,
     /// The certificate's subject, if its key usage forbids signatures.
     pub(crate) unable_to_sign: Option<String>,
 }
 
 impl Stores {
-    /// Returns the expiry times and key usage to monitor. For a CA with several certificates, the
-    /// latest expiry applies.
+    /// Returns the expiry times and key usage to monitor.
     pub(crate) fn facts(&self) -> CertificateFacts {
         let Some(own) = &self.identity else {
             return CertificateFacts::default();
         };
-        let known = own.chain.iter().skip(1).chain(&self.trusted);
-        let mut known: Vec<Details> = known.filter_map(|der| Details::read(der).ok()).collect();
-        known.retain(|one| one.subject != own.details.subject);
-        known.sort_by_key(|one| one.not_after_s);
-        let (mut authorities, mut issuer) = (Vec::new(), own.details.issuer.clone());
-        while let Some(found) = known.iter().rfind(|one| one.subject == issuer) {
-            let subject = std::mem::replace(&mut issuer, found.issuer.clone());
-            let ends_s = found.not_after_s;
-            known.retain(|one| one.subject != subject);
-            authorities.push((subject, ends_s));
-        }
         CertificateFacts {
             ends_s: Some(own.details.not_after_s),
-            authorities,
+            trusted: self.trusted.clone(),
             unable_to_sign: (!own.details.may_sign).then(|| own.details.subject.clone()),
         }
     }

@@ -29,19 +29,26 @@ impl Fingerprint {
 
 /// A client or server rustls configuration, with a handle to its verifier for later revalidation.
 #[derive(Debug)]
-pub(crate) struct Side<Config, Verifier: ?Sized> {
-    pub(crate) config: Arc<Config>,
+pub struct Side<Config, Verifier: ?Sized> {
+    /// The configuration for new connections.
+    pub config: Arc<Config>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) fingerprint: Fingerprint,
 }
 
-pub(crate) type ListenerSide = Side<ServerConfig, dyn ClientCertVerifier>;
+/// The TLS configuration of a listener.
+pub type ListenerSide = Side<ServerConfig, dyn ClientCertVerifier>;
 pub(crate) type ClientSide = Side<ClientConfig, dyn ServerCertVerifier>;
 
 type Verified = Result<(), Error>;
 
+/// Explains why an open connection has failed its review.
+pub(super) fn no_longer_trusted(error: Error) -> SecurityError {
+    SecurityError::new(format!("it is no longer trusted: {}", explain(&error)))
+}
+
 /// The trust store and time against which a connection's peer was verified.
-pub(super) struct VerifiedTrust {
+pub struct VerifiedTrust {
     /// Identifies the trust store that last accepted the other end.
     fingerprint: Fingerprint,
     began: UnixTime,
@@ -54,11 +61,17 @@ impl VerifiedTrust {
         Self { fingerprint, began }
     }
 
-    pub(super) fn review_client(
-        &mut self,
-        side: &ListenerSide,
-        chain: &[CertificateDer<'_>],
-    ) -> Result<(), SecurityError> {
+    /// Records the trust store of `listener` for a handshake that starts now.
+    #[must_use]
+    pub fn of_listener(listener: &ListenerSide) -> Self {
+        Self::new(listener.fingerprint)
+    }
+
+    /// Verifies a client's chain again if the listener's trust store or rules have changed.
+    ///
+    /// # Errors
+    /// Returns the reason why the connection must be closed.
+    pub fn review_client(&mut self, side: &ListenerSide, chain: &[CertificateDer<'_>]) -> Verified {
         self.review(side.fingerprint, chain, |own, above, time| {
             side.verifier.verify_client_cert(own, above, time).map(drop)
         })
@@ -69,7 +82,7 @@ impl VerifiedTrust {
         side: &ClientSide,
         host: &ServerName<'_>,
         chain: &[CertificateDer<'_>],
-    ) -> Result<(), SecurityError> {
+    ) -> Verified {
         self.review(side.fingerprint, chain, |own, above, time| {
             let verified = (side.verifier).verify_server_cert(own, above, host, &[], time);
             verified.map(drop)
@@ -81,16 +94,13 @@ impl VerifiedTrust {
         fingerprint: Fingerprint,
         chain: &[CertificateDer<'_>],
         verify: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], UnixTime) -> Verified,
-    ) -> Result<(), SecurityError> {
+    ) -> Verified {
         if fingerprint != self.fingerprint
             && let Some((own, above)) = chain.split_first()
         {
             // A CA that was renewed after the handshake was not valid yet at that time.
-            let verified = verify(own, above, self.time_for(own))
-                .or_else(|error| verify(own, above, UnixTime::now()).map_err(|_| error));
-            verified.map_err(|error| {
-                SecurityError::new(format!("it is no longer trusted: {}", explain(&error)))
-            })?;
+            verify(own, above, self.time_for(own))
+                .or_else(|error| verify(own, above, UnixTime::now()).map_err(|_| error))?;
             self.fingerprint = fingerprint;
         }
         Ok(())

@@ -5,6 +5,7 @@
 
 use super::certificate::Details;
 use super::chains::{Purpose, TrustStore};
+use super::masked::Masked;
 use super::refusal::Refusal;
 use super::rules::CertificateRules;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -51,6 +52,7 @@ fn check_trusted(
     now: UnixTime,
     has_purpose: fn(&Details) -> bool,
 ) -> Result<(), Error> {
+    ParsedCertificate::try_from(&Masked::new(certificate).copy)?;
     let details = Details::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
     let now_s = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     let fault = if now_s > details.not_after_s {
@@ -86,7 +88,12 @@ macro_rules! signatures_by_rustls {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls12_signature(message, certificate, signature, &self.trusted.algorithms)
+            verify_tls12_signature(
+                message,
+                &Masked::new(certificate).copy,
+                signature,
+                &self.trusted.algorithms,
+            )
         }
 
         fn verify_tls13_signature(
@@ -95,7 +102,12 @@ macro_rules! signatures_by_rustls {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            verify_tls13_signature(message, certificate, signature, &self.trusted.algorithms)
+            verify_tls13_signature(
+                message,
+                &Masked::new(certificate).copy,
+                signature,
+                &self.trusted.algorithms,
+            )
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -113,20 +125,29 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        let masked = Masked::new(end_entity).copy;
+        let named = verify_server_name(&ParsedCertificate::try_from(&masked)?, host);
+        let uses_common_name =
+            named.is_err() && self.accepts_common_name && has_common_name(end_entity, host);
         if self.trusted.contains(end_entity) {
             check_trusted(end_entity, now, |details| details.is_for_servers)?;
         } else {
-            self.trusted
-                .verify_chain(end_entity, intermediates, Purpose::Server, now)?;
+            let host = uses_common_name.then(|| host.to_str());
+            self.trusted.verify_chain(
+                end_entity,
+                intermediates,
+                Purpose::Server,
+                host.as_deref(),
+                now,
+            )?;
         }
-        match verify_server_name(&ParsedCertificate::try_from(end_entity)?, host) {
+        match named {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if !self.checks_names
-                || (self.accepts_common_name && has_common_name(end_entity, host)) => {}
-            verified => verified?,
+            )) if !self.checks_names || uses_common_name => {}
+            named => named?,
         }
-        let checked = (self.rules).check_revocation(&chain(end_entity, intermediates));
+        let checked = self.rules.check(&chain(end_entity, intermediates));
         checked.map_err(Refusal::error)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -152,7 +173,7 @@ impl ServerCertVerifier for AnyServer {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0)
+        verify_tls12_signature(message, &Masked::new(certificate).copy, signature, &self.0)
     }
 
     fn verify_tls13_signature(
@@ -161,7 +182,7 @@ impl ServerCertVerifier for AnyServer {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0)
+        verify_tls13_signature(message, &Masked::new(certificate).copy, signature, &self.0)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -188,7 +209,7 @@ impl ClientCertVerifier for ClientVerifier {
             check_trusted(end_entity, now, |details| details.is_for_clients)?;
         } else {
             self.trusted
-                .verify_chain(end_entity, intermediates, Purpose::Client, now)?;
+                .verify_chain(end_entity, intermediates, Purpose::Client, None, now)?;
         }
         let checked = self.rules.check(&chain(end_entity, intermediates));
         checked.map_err(Refusal::error)?;

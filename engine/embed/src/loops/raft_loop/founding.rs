@@ -83,7 +83,7 @@ impl RaftLoop {
             problems.report(now, Problem::new(ProblemKind::Refused, id, address, text));
             reports.refused.push(id);
         }
-        reports.log_wait(now, wait(raft, now, &awaited));
+        reports.log_wait(now, self.member.replica.bootstrap_wait(now));
         if is_current(raft) {
             warn_if_changed(&mut reports.role, role(raft));
             warn_if_changed(&mut reports.difference, difference(raft, &reports.listed));
@@ -126,25 +126,6 @@ fn is_current(raft: &Raft) -> bool {
 fn list<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
     let entry = |voter: &Voter| format!("{}@{}", voter.key.id, voter.endpoint);
     Vec::from_iter(voters.into_iter().map(entry)).join(",")
-}
-
-/// Returns a message that explains why an empty node has no quorum yet.
-fn wait(raft: &Raft, now: Instant, awaited: &[(NodeId, Awaited)]) -> Option<String> {
-    let has_leader = (raft.following()).is_some_and(|own| own.fetch_deadline > now);
-    if raft.awaits_existing_quorum() && !has_leader {
-        return Some(match raft.voters().is_empty() {
-            true => "waiting for the leader of the quorum that this node joins".to_owned(),
-            false => "this directory is new, but its quorum exists already. The node waits for a \
-                      leader, and does not vote. If the others have restored a backup, restore it \
-                      here too. If a majority has lost its disks, see \"If the majority is lost \
-                      for good\" in docs/repair.md"
-                .to_owned(),
-        });
-    }
-    let voters = awaited.iter().filter_map(|(id, _)| raft.voters().get(*id));
-    let voters = list(voters);
-    (!voters.is_empty())
-        .then(|| format!("waiting for {voters}: a new quorum begins when all its voters run"))
 }
 
 /// Returns advice on how to promote this node, if it is an observer.

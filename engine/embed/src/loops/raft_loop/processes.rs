@@ -5,7 +5,7 @@ use super::RaftLoop;
 use quorate_net::connection_set::ConnectionId;
 use quorate_observe::metrics::refusal_of;
 use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
-use quorate_raft::{ErrorCode, Instant, Introduction, NodeId, Response};
+use quorate_raft::{ErrorCode, Gap, Instant, Introduction, NodeId, Response};
 use quorate_replica::Now;
 use quorate_wire::{ApiRequest, ApiResponse};
 
@@ -37,6 +37,8 @@ pub(super) struct Processes {
     unreached: (Vec<NodeId>, Instant),
     /// Ids of the peers last reported as having locked access control.
     locked: Vec<NodeId>,
+    /// A fault of this node's own listener, which lasts as long as the process.
+    own_fault: Option<Problem>,
     pub(super) problems: Problems,
 }
 
@@ -48,12 +50,33 @@ impl Processes {
             voters: Vec::new(),
             unreached: Default::default(),
             locked: Vec::new(),
+            own_fault: None,
             problems,
         }
     }
 }
 
 impl RaftLoop {
+    /// Keeps `fault` in the list of problems while the loop runs.
+    pub(crate) fn with_own_fault(mut self, fault: Option<Problem>) -> Self {
+        self.processes.own_fault = fault;
+        self
+    }
+
+    /// Reports a conflict as a problem if it keeps restored voters from their first election.
+    pub(super) fn report_conflict(&self, now: Instant, what: &str, from: Option<NodeId>) {
+        let raft = self.member.replica.raft();
+        if raft.gap() == Gap::Open {
+            let id = from.unwrap_or(raft.node_id());
+            let address = raft
+                .address_of(id)
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            let problem = Problem::new(ProblemKind::Refused, id, address, what);
+            self.processes.problems.report(now, problem);
+        }
+    }
+
     /// Records a peer's client listeners once the Raft core has accepted a request from it. The
     /// handshake alone is not enough, because clients must never be sent to a node of another
     /// cluster or log history.
@@ -83,6 +106,7 @@ impl RaftLoop {
     pub(super) fn report_addresses(&mut self, now: Now) {
         let Processes {
             unreached: (reported, reported_at),
+            own_fault,
             problems,
             ..
         } = &mut self.processes;
@@ -90,6 +114,9 @@ impl RaftLoop {
             return;
         }
         *reported_at = now.instant;
+        if let Some(fault) = own_fault {
+            problems.report(now.instant, fault.clone());
+        }
         let raft = self.member.replica.raft();
         for id in reported.drain(..) {
             if raft.unreached_addresses().all(|(other, _)| other != id) {

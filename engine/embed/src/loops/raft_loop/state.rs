@@ -144,6 +144,13 @@ impl RaftLoop {
         }
     }
 
+    /// Stops a node that has replicated users or ACL rules, but has no access control.
+    pub(super) fn check_protection(&mut self, now: Now) {
+        if let Err(error) = self.member.service.check_protection(&self.member.replica) {
+            self.refuse_to_run(now, &error.to_string());
+        }
+    }
+
     /// Stops the node gracefully for `reason`. The log is intact, so leadership is transferred and
     /// the log is closed normally.
     fn refuse_to_run(&mut self, now: Now, reason: &str) {

@@ -102,7 +102,10 @@ impl RaftLoop {
             Work::Conflict(..) if self.member.replica.raft().is_in_founding() => {
                 self.observer.metrics().raft.conflicts.add(1);
             }
-            Work::Conflict(what, from) => self.observer.on_conflict(at, what, from),
+            Work::Conflict(what, from) => {
+                self.observer.on_conflict(at, what, from);
+                self.report_conflict(at, what, from);
+            }
             Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
             Work::PersistElection(seq, election) => {
                 let are_voters_logged = self.member.replica.raft().has_voters_in_log();

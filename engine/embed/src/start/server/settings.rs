@@ -1,12 +1,14 @@
 //! Derives each component's settings from the node's configuration.
 
 use super::{Node, Purpose};
+use crate::machine::own_address::loopback_name_fault;
 use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::{ServerConfig, uuid};
 use quorate_format::{ConditionSettings, Conditions};
 use quorate_net::Limits;
 use quorate_net::connection_set::{AnswerBudget, ConnectionCount, RequestBudget, SetLimits};
 use quorate_net::raft_wire::Identity;
+use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{DirectoryId, Founding, NodeId, Peer, Raft, ReplicaKey};
 use quorate_replica::client_service::{NodeDescription, ServiceOptions};
 use quorate_replica::replica::ReplicaOptions;
@@ -76,6 +78,29 @@ impl Node {
                 ..ConditionSettings::default()
             }),
         })
+    }
+
+    /// Returns how many keys the key index may hold, given the log's settings for conditions.
+    pub(super) fn indexed_keys_max(&self, logged: Option<ConditionSettings>) -> u64 {
+        let has_index = logged.map_or(self.purpose != Purpose::Production, |settings| {
+            settings.conditions == Conditions::On
+        });
+        match has_index && self.state.is_none() {
+            true => logged.unwrap_or_default().keys_max.unsigned_abs(),
+            false => 0,
+        }
+    }
+
+    /// Returns a problem if peers cannot reach the addresses of the controller listener.
+    pub(super) fn listener_fault(&self) -> Option<Problem> {
+        let text = loopback_name_fault(&self.config, &self.controller_listeners.addresses())?;
+        let address = &self.config.raft_listener().advertised;
+        Some(Problem::new(
+            ProblemKind::Unreachable,
+            self.config.node_id,
+            address,
+            text,
+        ))
     }
 
     pub(super) fn service_options(&self) -> ServiceOptions {

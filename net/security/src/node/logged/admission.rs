@@ -108,7 +108,11 @@ impl Guard {
         let is_guarded = has_login || self.settings.rules_file.is_some();
         let is_closed = is_guarded && self.view.load().is_unsure;
         match is_closed && !is_node && !self.is_super_user(principal) {
-            true => Err(SecurityError::new(UNSURE)),
+            true if is_client => Err(SecurityError::new(UNSURE)),
+            true => Err(SecurityError::new(format!(
+                "{UNSURE}. If {:?} is a node, allow it CLUSTER_ACTION in this node's acls.txt",
+                principal.name
+            ))),
             false => Ok(rights),
         }
     }

@@ -154,7 +154,13 @@ impl DriftDetector {
             if let Some(entries) = self.differences(tables, &names, &self.files.rules) {
                 tracing::warn!("the log has not taken this from the files of this node: {entries}");
             }
-            entries_of(self.imported.as_deref().unwrap_or(state))
+            let mut baseline = entries_of(self.imported.as_deref().unwrap_or(state));
+            // The first leader imports only its own files. A deny rule that is lost in this way
+            // stays a problem until the log has it, or until the file no longer has it.
+            baseline
+                .rules
+                .retain(|rule| !rule.is_deny || tables.has_rule(&rule.into()));
+            baseline
         });
         self.imported = None;
         marker.local.clone_from(&self.files.local);

@@ -39,6 +39,34 @@ impl Guard {
         }
     }
 
+    /// Splits a request about several consumer groups into its allowed and its denied part. Returns
+    /// `None` if no group is allowed, or for any other kind of request.
+    pub(in crate::node) fn split_by_group(
+        &self,
+        user: (&Principal, IpAddr),
+        request: &ApiRequest,
+    ) -> Option<(ApiRequest, ApiRequest)> {
+        let allows = |group: &str, operation| self.allows_group(user, group, operation);
+        match request {
+            ApiRequest::DeleteGroups(all) => split(
+                all,
+                |part| &mut part.groups_names,
+                |group| allows(group, Operation::Delete),
+            ),
+            ApiRequest::DescribeGroups(all) => split(
+                all,
+                |part| &mut part.groups,
+                |group| allows(group, Operation::Describe),
+            ),
+            ApiRequest::OffsetFetch(all) => split(
+                all,
+                |part| &mut part.groups,
+                |group| allows(&group.group_id, Operation::Describe),
+            ),
+            _ => None,
+        }
+    }
+
     pub(in crate::node) fn allows_group(
         &self,
         user: (&Principal, IpAddr),
@@ -51,4 +79,16 @@ impl Guard {
             || self.is_super_user(user.0)
             || view.newest.iter().chain(&view.committed).all(allows)
     }
+}
+
+fn split<R: Clone + Into<ApiRequest>, G>(
+    request: &R,
+    groups: fn(&mut R) -> &mut Vec<G>,
+    is_allowed: impl Fn(&G) -> bool,
+) -> Option<(ApiRequest, ApiRequest)> {
+    let mut allowed = request.clone();
+    let all = std::mem::take(groups(&mut allowed));
+    let mut denied = allowed.clone();
+    (*groups(&mut allowed), *groups(&mut denied)) = all.into_iter().partition(is_allowed);
+    (!groups(&mut allowed).is_empty()).then(|| (allowed.into(), denied.into()))
 }

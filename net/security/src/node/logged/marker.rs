@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-pub(super) const MARKER_NAME: &str = "quorate-switched";
+pub(in crate::node) const MARKER_NAME: &str = "quorate-switched";
 
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Marker {

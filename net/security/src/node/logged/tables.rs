@@ -22,7 +22,7 @@ use std::net::IpAddr;
 
 /// The name of the flag that is set once users and ACL rules are fully imported into the log and in
 /// effect.
-pub(super) const IN_USE: &[u8] = b"in use";
+pub(in crate::node) const IN_USE: &[u8] = b"in use";
 /// The flag for a log restored from a backup that omitted users and ACL rules.
 pub(super) const WITHHELD: &[u8] = b"withheld";
 /// The flag for a backup taken from a quorum with an authorizer.
@@ -67,7 +67,7 @@ pub(super) const ALL_USERS: &str = "User:*";
 
 /// A typed, read-only view of the users and ACL rules stored in the log.
 #[derive(Clone, Copy)]
-pub(super) struct Tables<'a>(pub &'a AccessTables);
+pub(in crate::node) struct Tables<'a>(pub &'a AccessTables);
 
 pub(super) fn hash_key(hash: Hash) -> [u8; 1] {
     [hash.code().cast_unsigned()]
@@ -136,7 +136,7 @@ pub(super) fn gives_node_right<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> 
 }
 
 impl<'a> Tables<'a> {
-    pub(super) fn has(self, fact: &[u8]) -> bool {
+    pub(in crate::node) fn has(self, fact: &[u8]) -> bool {
         self.0.row(AccessTable::Facts, fact).is_some()
     }
 

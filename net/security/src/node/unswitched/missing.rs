@@ -125,6 +125,8 @@ pub(in crate::node) struct Missing {
     reports: BTreeMap<NodeId, (FileSet, Instant)>,
     /// Whether this node has no authorizer configured.
     pub(in crate::node) lacks_authorizer: bool,
+    /// Whether the operator has allowed this node to give up its authorizer.
+    pub(in crate::node) allows_downgrade: bool,
     /// The nodes with an authorizer, and whether they had it when this node started.
     authorizers: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
@@ -186,7 +188,9 @@ impl Missing {
         let counts = |node: &NodeId| voters.contains(node) || self.leader == Some(*node);
         let at_start = self.authorizers.iter().filter(|(_, had_it)| **had_it);
         let guarded = at_start.map(|(node, _)| *node).find(counts);
-        if let Some(voter) = guarded.filter(|_| self.lacks_authorizer && !self.loaded.rules) {
+        if let Some(voter) = guarded
+            .filter(|_| self.lacks_authorizer && !self.loaded.rules && !self.allows_downgrade)
+        {
             return LockoutStatus::Unguarded(voter);
         }
         for (node, (files, since)) in &self.reports {

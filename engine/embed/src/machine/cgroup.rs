@@ -1,0 +1,131 @@
+//! Reads the memory limit and the CPU quota of the process's control group, in cgroup v1 and v2.
+//!
+//! The limits of all ancestors apply too, such as those of a Kubernetes pod or a systemd slice.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// cgroup v1 shows the absence of a memory limit as a number near 2^63.
+const UNLIMITED_BYTES: u64 = 1 << 60;
+
+/// Returns the memory limit of this process's control group in bytes, if it has one. An application
+/// can compare the limit with the largest size of its state.
+#[must_use]
+pub fn memory_limit() -> Option<u64> {
+    ControlGroups::of_process().memory_limit()
+}
+
+/// The directories of the control groups that limit a process.
+pub(super) struct ControlGroups(Vec<PathBuf>);
+
+impl ControlGroups {
+    /// Finds the control groups of this process.
+    pub(super) fn of_process() -> Self {
+        let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        Self::below(Path::new("/sys/fs/cgroup"), &membership)
+    }
+
+    /// Lists each group with its ancestors. A container may see its own group at the mount point,
+    /// which is the last ancestor.
+    fn below(mounts: &Path, membership: &str) -> Self {
+        let groups = membership
+            .lines()
+            .filter_map(|line| line.split_once(':')?.1.split_once(':'));
+        let directories = groups.flat_map(|(controllers, path)| {
+            let ancestors = Path::new(path.trim_start_matches('/')).ancestors();
+            ancestors.map(move |group| mounts.join(controllers).join(group))
+        });
+        Self(directories.collect())
+    }
+
+    fn contents<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = String> + 'a {
+        let paths = self
+            .0
+            .iter()
+            .flat_map(move |dir| names.iter().map(move |name| dir.join(name)));
+        paths.filter_map(|path| fs::read_to_string(path).ok())
+    }
+
+    /// Returns the lowest memory limit in bytes, if there is one.
+    pub(super) fn memory_limit(&self) -> Option<u64> {
+        self.contents(&["memory.max", "memory.limit_in_bytes"])
+            .filter_map(|text| text.trim().parse().ok())
+            .filter(|bytes| *bytes < UNLIMITED_BYTES)
+            .min()
+    }
+
+    pub(super) fn has_cpu_quota(&self) -> bool {
+        self.contents(&["cpu.max", "cpu.cfs_quota_us"])
+            .any(|text| text.starts_with(|first: char| first.is_ascii_digit()))
+    }
+
+    /// Returns how often a CPU quota has suspended the groups so far.
+    pub(super) fn throttled_periods(&self) -> u64 {
+        self.contents(&["cpu.stat"])
+            .filter_map(|text| number_after(&text, "nr_throttled"))
+            .sum()
+    }
+}
+
+/// Returns the number that follows the word `name` in one of the kernel's tables.
+pub(super) fn number_after(table: &str, name: &str) -> Option<u64> {
+    table
+        .split_whitespace()
+        .skip_while(|word| *word != name)
+        .nth(1)?
+        .parse()
+        .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limits(membership: &str, files: &[(&str, &str)]) -> (Option<u64>, bool, u64) {
+        let mounts = tempfile::tempdir().unwrap();
+        for (name, content) in files {
+            let path = mounts.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+        let groups = ControlGroups::below(mounts.path(), membership);
+        (
+            groups.memory_limit(),
+            groups.has_cpu_quota(),
+            groups.throttled_periods(),
+        )
+    }
+
+    #[test]
+    fn the_limits_of_ancestors_apply() {
+        let files = [
+            ("memory.max", "max\n"),
+            ("pod/memory.max", "1000\n"),
+            ("pod/node/memory.max", "2000\n"),
+            ("pod/cpu.max", "50000 100000\n"),
+            ("pod/cpu.stat", "nr_periods 9\nnr_throttled 4\n"),
+            ("other/cpu.max", "max 100000\n"),
+        ];
+        assert_eq!(limits("0::/pod/node\n", &files), (Some(1000), true, 4));
+        assert_eq!(limits("0::/other\n", &files), (None, false, 0));
+    }
+
+    #[test]
+    fn a_container_in_version_1_finds_its_group_at_the_mount_point() {
+        let membership = "5:memory:/docker/a\n3:cpu,cpuacct:/docker/a\n";
+        let files = |memory, quota| {
+            [
+                ("memory/memory.limit_in_bytes", memory),
+                ("cpu,cpuacct/cpu.cfs_quota_us", quota),
+            ]
+        };
+        assert_eq!(
+            limits(membership, &files("4096\n", "20000\n")),
+            (Some(4096), true, 0)
+        );
+        assert_eq!(
+            limits(membership, &files("9223372036854771712\n", "-1\n")),
+            (None, false, 0)
+        );
+    }
+}

@@ -1,0 +1,122 @@
+//! Holds a new voter back until every voter that stays could admit it after a restart.
+//!
+//! A voter that has missed a node's right or password refuses that node's vote requests, so a
+//! majority of the two could elect no leader. The node cannot prove its right itself, because
+//! neither a certificate nor a claim may give a vote. The leader therefore waits until the other
+//! voters have stored the right, or until the operator leaves them out.
+//!
+//! The Raft core only learns which nodes are cleared. It promotes no other node.
+
+use super::broker::Broker;
+use super::refusals::named;
+use crate::now::Now;
+use crate::replica::Replica;
+use quorate_problems::{Problem, ProblemKind};
+use quorate_raft::{NodeId, ReplicaDescription};
+use quorate_security::AdmittedBy;
+
+/// How long a reassignment is held back before that is a problem. Running voters need a moment to
+/// fetch a new rule.
+const REPORT_AFTER_MS: u64 = 1_000;
+
+impl Broker {
+    /// Returns why this leader must not make `node` a voter yet, with the remedy.
+    pub(super) fn promotion_obstacle(
+        &self,
+        now: Now,
+        replica: &Replica,
+        node: NodeId,
+    ) -> Option<String> {
+        let guard = self
+            .options
+            .guard
+            .as_ref()
+            .filter(|guard| guard.restricts_nodes())?;
+        let (raft, source) = (replica.raft(), guard.admitted_by(node));
+        if source == AdmittedBy::OwnFiles {
+            return Some(format!(
+                "node {node} cannot become a voter yet, because only the leader's files have \
+                 its right or password. Add them with `quorate acl add` and `quorate user add`"
+            ));
+        }
+        let would_admit = |voter: &ReplicaDescription| {
+            let has_log = voter.log_end_offset >= Some(self.access.records_end());
+            let has_same = guard.has_same_settings(voter.replica.id);
+            match source {
+                AdmittedBy::Everyone | AdmittedBy::OwnFiles => true,
+                // No leader can know with which settings a stopped node will start.
+                AdmittedBy::Settings => has_same != Some(false),
+                AdmittedBy::Files => {
+                    has_same == Some(true) || self.directory.is_kafka(voter.replica.id)
+                }
+                AdmittedBy::Log => has_log,
+                AdmittedBy::SettingsAndLog => has_log && has_same != Some(false),
+            }
+        };
+        let voters = raft.describe(now.instant)?.voters;
+        let lacking: Vec<NodeId> = voters
+            .iter()
+            .filter(|voter| ![node, raft.node_id()].contains(&voter.replica.id))
+            .filter(|voter| !raft.is_leaving(voter.replica) && !would_admit(voter))
+            .map(|voter| voter.replica.id)
+            .collect();
+        let remedy = match source {
+            AdmittedBy::Log => "Start them",
+            _ => "Start them with the leader's users, rules and super.users",
+        };
+        (!lacking.is_empty()).then(|| {
+            format!(
+                "node {node} cannot become a voter yet, because these voters may lack its right or \
+                 password and would refuse it in an election: {}. {remedy}, or reassign without \
+                 them and add them again later",
+                named(&lacking)
+            )
+        })
+    }
+
+    /// Tells the Raft core which targets of a reassignment it may promote, and reports the others.
+    pub(super) fn review_promotions(&mut self, now: Now, replica: &mut Replica) {
+        if !self
+            .options
+            .guard
+            .as_ref()
+            .is_some_and(|guard| guard.restricts_nodes())
+        {
+            return;
+        }
+        let (raft, problems) = (replica.raft(), &self.options.problems);
+        let reassignment = raft
+            .voters_record()
+            .and_then(|record| record.reassignment.as_ref());
+        let targets = reassignment
+            .iter()
+            .flat_map(|reassignment| &reassignment.target);
+        let before = std::mem::take(&mut self.held_back);
+        let mut cleared = Vec::new();
+        for target in targets.filter(|target| !raft.voters().contains(**target)) {
+            // Only a leader knows the endpoint, and only after the node has authenticated.
+            let Some(address) = raft.endpoint_of(*target) else {
+                continue;
+            };
+            let Some(obstacle) = self.promotion_obstacle(now, replica, target.id) else {
+                cleared.push(target.id);
+                continue;
+            };
+            let known = before.iter().find(|(id, _)| *id == target.id);
+            let since = known.map_or(now.instant, |(_, since)| *since);
+            self.held_back.push((target.id, since));
+            if now.instant.ms_since(since) >= REPORT_AFTER_MS {
+                let problem =
+                    Problem::new(ProblemKind::DifferentRights, target.id, address, obstacle);
+                problems.report(now.instant, problem);
+            }
+        }
+        for (id, _) in before
+            .iter()
+            .filter(|entry| !self.held_back.contains(entry))
+        {
+            problems.resolve(ProblemKind::DifferentRights, *id);
+        }
+        replica.limit_promotions(cleared);
+    }
+}

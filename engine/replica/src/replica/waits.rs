@@ -1,0 +1,47 @@
+//! Explains why a replica has no leader. The log output, `/readyz` and clients use the same text.
+
+use super::Replica;
+use quorate_raft::{Instant, Role};
+
+impl Replica {
+    /// Returns why a node with a new directory has no quorum yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bootstrap_wait(&self, now: Instant) -> Option<String> {
+        let raft = &self.raft;
+        let has_leader = raft
+            .following()
+            .is_some_and(|leader| leader.fetch_deadline > now);
+        if raft.awaits_existing_quorum() && !has_leader {
+            return Some(match raft.voters().is_empty() {
+                true => "waiting for the leader of the quorum that this node joins".to_owned(),
+                false => "this directory is new, but its quorum exists already. The node waits \
+                          for a leader, and does not vote. If the others have restored a backup, \
+                          restore it here too. If a majority has lost its disks, see \"If the \
+                          majority is lost for good\" in docs/repair.md"
+                    .to_owned(),
+            });
+        }
+        let voters: Vec<String> = raft
+            .awaited_voters(now)
+            .iter()
+            .filter_map(|(id, _)| raft.voters().get(*id))
+            .map(|voter| format!("{}@{}", voter.key.id, voter.endpoint))
+            .collect();
+        (!voters.is_empty()).then(|| {
+            let voters = voters.join(",");
+            format!("waiting for {voters}: a new quorum begins when all its voters run")
+        })
+    }
+
+    /// Returns what keeps this node itself from taking part in an election. Faults of its peers are
+    /// in the node's list of problems instead.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn election_wait(&self, now: Instant) -> Option<String> {
+        if self.election_deadline().is_some() {
+            return Some("the disk has no space for this node's vote. Free disk space".to_owned());
+        }
+        (self.raft.role() != Role::Leader).then(|| self.bootstrap_wait(now))?
+    }
+}
