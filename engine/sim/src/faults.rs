@@ -275,11 +275,18 @@ impl World {
         self.deliver(leader, input);
     }
 
-    /// Temporarily leaves a node's disk with little or no free space.
+    /// Temporarily leaves a node's disk with little or no free space. Another program may also
+    /// take every block that the node frees.
     fn fill_disk(&mut self, node: usize, rng: &mut Rng) {
         let disk = &self.nodes[node].disk;
-        let left = rng.pick(&[0, 4096, 64 * 1024, 128 * 1024]);
-        disk.limit_room(Some(disk.used_room() + left));
+        let used = disk.used_room();
+        disk.limit_room(Some(rng.pick(&[
+            0,
+            used,
+            used + 4096,
+            used + 64 * 1024,
+            used + 128 * 1024,
+        ])));
         let until = self.now + 4 * self.random_duration(rng);
         self.queue.push(until, Event::FreeDiskSpace(node));
     }

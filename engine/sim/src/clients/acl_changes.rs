@@ -8,12 +8,13 @@ use crate::checkers::{Entry, Violation};
 use crate::clients::access_control::{ACL_CLIENTS, CLIENTS, host_of};
 use crate::clients::administrator::AclRequest;
 use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
+use crate::faults::voters::index_of_id;
 use crate::world::World;
-use crate::world::node::{Input, Running};
+use crate::world::node::{Input, Loss, Running};
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::service::{FETCH_VERSION, fetch_request};
 use crate::world::setup::{id_of, origin};
-use quorate_format::{access_edits_in, batches};
+use quorate_format::{LoggedVoters, access_edits_in, batches};
 use quorate_raft::Role;
 use quorate_replica::replica::CAUGHT_UP_WITHIN_MS;
 use quorate_security::{Access, Guard, Rule, parse_rules};
@@ -218,6 +219,42 @@ impl World {
                 *entry = whole;
             }
         }
+    }
+
+    /// Checks that `leader` adds a voter only if each voter that stays has stored all committed ACL
+    /// rules. A voter without them could refuse the new one in an election.
+    pub(crate) fn check_promotion(
+        &self,
+        leader: usize,
+        set: &LoggedVoters,
+    ) -> Result<(), Violation> {
+        let before = self.voters.of(leader);
+        if !self.permissions.is_switched || set.voters.len() <= before.len() {
+            return Ok(());
+        }
+        let (committed, appended) = (
+            self.checkers.committed.log(),
+            self.checkers.logs[leader].appended(),
+        );
+        let rules = committed.entries().iter().rfind(|entry| {
+            self.permissions.records.contains(&entry.content)
+                && appended.at(entry.base) == Some(**entry)
+        });
+        for voter in before
+            .iter()
+            .filter(|voter| set.target.is_empty() || set.target.contains(voter))
+        {
+            let index = index_of_id(voter.id);
+            let node = &self.nodes[index];
+            let has_its_disk =
+                node.loss == Loss::Nothing && voter.matches(node.node_config.replica);
+            let end = self.checkers.logs[index].flushed().end();
+            if index != leader && has_its_disk && rules.is_some_and(|rules| end < rules.end) {
+                let what = format!("a voter was added while voter {} lacks rules", voter.id);
+                return Err(self.stuck(self.now, &what));
+            }
+        }
+        Ok(())
     }
 
     /// Checks, after a full iteration, that no unauthorized batch is committed and that the node

@@ -2,7 +2,7 @@
 
 use crate::clients::access_control::CLIENTS;
 use crate::world::queue::Nanos;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A pending request whose response the access control checks need.
 pub(crate) enum AclRequest {
@@ -17,6 +17,8 @@ pub(crate) enum AclRequest {
 #[derive(Default)]
 pub(crate) struct Permissions {
     pub(crate) is_switched: bool,
+    /// The content hashes of all batches that change ACL rules.
+    pub(crate) records: BTreeSet<u64>,
     pub(crate) grants: [u64; CLIENTS],
     /// The time at which each client's revocation was acknowledged. Sending a new grant clears it.
     pub(crate) removed_at: [Option<Nanos>; CLIENTS],

@@ -52,6 +52,12 @@ pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
     Some((Offset(base), dir.join(name)))
 }
 
+/// Returns whether a node owns the blocks that a vote needs on a full disk.
+pub(crate) fn has_room_for_votes(disk: &SimDisk) -> bool {
+    let standby = disk.content(&log_dir().join("quorum-state.spare"));
+    standby.is_some_and(|content| !content.is_empty())
+}
+
 /// Returns whether a segment contains only zeros and the log writer's marks.
 pub(crate) fn is_blank(content: &[u8]) -> bool {
     let mut blocks = content.chunks(BLOCK_BYTES);

@@ -9,7 +9,7 @@
 use crate::checkers::Violation;
 use crate::faults::plan::Phase;
 use crate::mutant::Mutant;
-use crate::world::disk::{is_blank, newest_segment, recycle};
+use crate::world::disk::{has_room_for_votes, is_blank, newest_segment, recycle};
 use crate::world::node::GroupStep;
 use crate::world::node::{GroupInFlight, Input, ROLL, Running, Task};
 use crate::world::queue::{MS, Nanos};
@@ -18,7 +18,7 @@ use crate::world::{Event, World};
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    DiskFile, GroupIo, Io, Zeros, write_history, write_quorum_state,
+    DiskFile, GroupIo, Io, Zeros, is_no_room, write_history, write_quorum_state,
     write_quorum_state_without_voters, write_voter_holders,
 };
 use std::io;
@@ -138,8 +138,14 @@ impl World {
         let has_slow_votes =
             self.scenario.has_slow_votes || self.scenario.mutant == Some(Mutant::SlowVotesIgnored);
         if matches!(next, Some(Task::PersistElection { .. })) && has_slow_votes {
-            let timeout = self.scenario.election_timeout_ms * MS;
-            at += self.rng.between(timeout / 10, timeout / 2);
+            // In some runs, the three writes of an election always outlast the election timeout.
+            let (least, most) = if self.scenario.seed.is_multiple_of(5) {
+                (4, 7)
+            } else {
+                (1, 5)
+            };
+            let tenth = self.scenario.election_timeout_ms * MS / 10;
+            at += self.rng.between(least * tenth, most * tenth);
         }
         if next.is_some() {
             running.background.current = next;
@@ -383,6 +389,9 @@ impl World {
                         &self.nodes[node].node_config.voters,
                     )
                 };
+                if result.as_ref().is_err_and(is_no_room) && has_room_for_votes(disk) {
+                    return Err(self.stuck(self.now, "a full disk has kept a node from voting"));
+                }
                 let is_ok = u64::from(result.is_ok());
                 let epoch = u64::from(election.epoch.0.unsigned_abs());
                 self.trace.note(

@@ -487,11 +487,17 @@ impl World {
             // accepted as a voter.
             self.later(0, FollowUp::EndSecondHistory);
         }
+        if quorate_format::access_edits_in(&batch.bytes).is_some() {
+            self.permissions.records.insert(entry.content);
+        }
         let set = voters_in(&batch.bytes).map(|set| set.voters);
         self.note_for_policy(entry, &header, set.as_ref().and_then(|set| set.policy));
         if let Some(set) = set.filter(|_| !self.is_stray(node)) {
             check_addresses(node, &set)?;
             self.check_releases(node, &set)?;
+            if running.member.replica.raft().role() == Role::Leader {
+                self.check_promotion(node, &set)?;
+            }
             self.voters.on_append(node, entry, &set);
             if running.member.replica.raft().role() == Role::Leader {
                 self.on_voters_written(node);

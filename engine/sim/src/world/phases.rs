@@ -266,7 +266,7 @@ impl World {
         }
     }
 
-    fn stuck(&self, since: Nanos, what: &str) -> Violation {
+    pub(crate) fn stuck(&self, since: Nanos, what: &str) -> Violation {
         let waited_ms = self.now.saturating_sub(since) / MS;
         Violation::Stuck {
             waited_ms,

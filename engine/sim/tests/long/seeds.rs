@@ -122,11 +122,10 @@ fn failing_run_is_made_smaller_and_still_fails() {
 }
 
 /// The mutants that only a rare coincidence of events exposes.
-const RARE: [Mutant; 6] = [
+const RARE: [Mutant; 5] = [
     Mutant::GapNotStored,
     Mutant::EndedSessionCounts,
     Mutant::DeposedFetchCounts,
-    Mutant::SlowVotesIgnored,
     Mutant::OtherVotersHeard,
     Mutant::RepairedUncommitted,
 ];
@@ -251,6 +250,20 @@ fn mistakes_made_on_purpose_are_found() {
     for mutant in Mutant::ALL.into_iter().filter(|one| !is_left_out(one)) {
         assert_found(mutant, 50);
     }
+}
+
+#[test]
+fn very_slow_votes_stall_only_voters_that_do_not_allow_for_them() {
+    let violation = |mutant| {
+        let scenario = Scenario {
+            mutant,
+            has_slow_votes: true,
+            ..Scenario::of(0)
+        };
+        run(scenario, false).violation
+    };
+    assert_eq!(violation(None), None);
+    assert!(violation(Some(Mutant::SlowVotesIgnored)).is_some());
 }
 
 #[test]
