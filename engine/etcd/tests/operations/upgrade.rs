@@ -1,4 +1,5 @@
-//! Tests of compatibility with release 0.3.0, which `build-releases` builds from the Git history.
+//! Tests of compatibility with releases 0.3.0 and 0.4.0, which `build-releases` builds from the Git
+//! history.
 
 use crate::common::members::Members;
 use crate::common::random::Random;
@@ -14,6 +15,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 fn older_release() -> String {
+    release("a60afe8")
+}
+
+fn release(commit: &str) -> String {
     // The build must not run during a test that needs the whole machine.
     let _machine = MachineLock::acquire().unwrap();
     let script = concat!(
@@ -22,7 +27,7 @@ fn older_release() -> String {
     );
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
     output(Command::new(script).arg(&dir)).unwrap();
-    dir.join("a60afe8-etcd").display().to_string()
+    dir.join(format!("{commit}-etcd")).display().to_string()
 }
 
 /// Starts three members on the older release, and then upgrades all except member 0.
@@ -40,22 +45,33 @@ fn mixed(flags: &str) -> Members {
 
 /// Restarts a member with `program` while a client writes through another member. Returns the keys
 /// of the acknowledged writes.
-fn switch(members: &mut Members, member: u16, program: &str, round: usize) -> Vec<String> {
-    let (writer, is_done) = (members.session((member + 1) % 3), AtomicBool::new(false));
+fn switch(
+    members: &mut Members,
+    member: u16,
+    program: &str,
+    round: usize,
+    connect: fn(&Members, u16) -> Session,
+) -> Vec<String> {
+    let (writer, is_done) = (connect(members, (member + 1) % 3), AtomicBool::new(false));
     thread::scope(|scope| {
         let is_done = &is_done;
         let load = scope.spawn(move || {
-            let goes_on = |number: &u32| *number < 20 || !is_done.load(Ordering::Relaxed);
-            let keys = (0..20_000).take_while(goes_on);
-            let keys = keys.map(|number| format!("k{round}.{number}"));
+            let keys = (0..20_000).map(|number| format!("k{round}.{number}"));
             let value = "v".repeat(2_000);
             let put = |key: &String| writer.call(&format!("put {{key: {key}, value: {value}}}"));
-            Vec::from_iter(keys.filter(|key| put(key).is_ok()))
+            let mut acknowledged = Vec::new();
+            for key in keys.filter(|key| put(key).is_ok()) {
+                acknowledged.push(key);
+                if acknowledged.len() >= 20 && is_done.load(Ordering::Relaxed) {
+                    break;
+                }
+            }
+            acknowledged
         });
         members.stop(member);
         program.clone_into(&mut members.program);
         members.start(member);
-        members.session(member);
+        connect(members, member);
         is_done.store(true, Ordering::Relaxed);
         load.join().unwrap()
     })
@@ -76,7 +92,13 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
         .flat_map(|one| [one; 3])
         .enumerate()
     {
-        keys.extend(switch(&mut members, round as u16 % 3, program, round));
+        keys.extend(switch(
+            &mut members,
+            round as u16 % 3,
+            program,
+            round,
+            Members::session,
+        ));
         if round == 2 {
             let name = members.path("m0.etcd/__cluster_metadata-0/quorate-name");
             members.wait_for("the stored token", || {
@@ -87,6 +109,46 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
     assert!(keys.len() >= 100, "{}", keys.len());
     for member in 0..3 {
         let mut session = members.session(member);
+        for key in &keys {
+            session.run(&format!(
+                "get {{key: {key}, keys_only: true}} => {{count: 1}}"
+            ));
+        }
+    }
+}
+
+#[test]
+fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_goes_back() {
+    let old = release("8a29883e");
+    let flags = "--bcrypt-cost=4 --quorate metadata.log.max.record.bytes.between.snapshots=65536";
+    let mut members = Members::new(3, flags)
+        .detection(FailureDetection::Default)
+        .secured();
+    members.program.clone_from(&old);
+    let (mut members, mut keys) = (members.started(), Vec::new());
+    members.session(0).run(
+        "UserAdd {Name: root, password: secret}
+         UserGrantRole {user: root, role: root}
+         UserAdd {Name: ann, password: secret}
+         AuthEnable {}",
+    );
+    let root = |members: &Members, member| members.session_of(member, "root:secret");
+    for (pass, program) in [PROGRAM, &old].into_iter().enumerate() {
+        for member in 0..3 {
+            keys.extend(switch(
+                &mut members,
+                member,
+                program,
+                3 * pass + usize::from(member),
+                root,
+            ));
+        }
+        let denied = members.session_of(0, "ann:secret").call("get {key: k}");
+        assert_has(&denied.unwrap_err().text, "permission denied");
+    }
+    assert!(keys.len() >= 100, "{}", keys.len());
+    for member in 0..3 {
+        let mut session = root(&members, member);
         for key in &keys {
             session.run(&format!(
                 "get {{key: {key}, keys_only: true}} => {{count: 1}}"

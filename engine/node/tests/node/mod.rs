@@ -28,4 +28,5 @@ mod recovery_point;
 mod refusals;
 mod released;
 mod start;
+mod waiting;
 mod walkthroughs;

@@ -10,6 +10,8 @@ mod ed5a09c;
 #[allow(clippy::disallowed_methods)] // it waits for its voters
 #[allow(deprecated)]
 mod program;
+#[rustfmt::skip]
+mod v8a29883e;
 
 use crate::common::{QUORATE, TestResult, cluster, run, s};
 use std::path::Path;

@@ -199,6 +199,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
         secured.voters.config(3).to_owned(),
     );
     fs::remove_file(dir.join("quorate-security"))?;
+    fs::remove_file(dir.join("quorate-enforced"))?;
     let whole = fs::read_to_string(&config)?;
     fs::write(&config, whole.replace("authorizer.class.name", "#"))?;
     secured.voters.start(3)?;
@@ -228,7 +229,13 @@ fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> 
     secured.voters.append("without it\n")?;
     let config = secured.voters.config(3);
     let whole = fs::read_to_string(config)?;
-    fs::write(config, whole.replace("authorizer.class.name", "#"))?;
+    fs::write(
+        config,
+        whole.replace(
+            "authorizer.class.name",
+            "quorate.security.downgrade=true\n#",
+        ),
+    )?;
     secured.voters.start(3)?;
     secured.voters.append("one\n")?;
     secured.voters.wait_until_caught_up(3)?;

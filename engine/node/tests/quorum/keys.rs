@@ -351,5 +351,13 @@ async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResu
     set_policy(&voter, &["cleanup.policy=compact", "conditions=on"]).expect_success();
     client.put("app/new", "2").await?;
     assert!(matches!(watch.next().await, Err(KeyError::ListAgain(_))));
+    let mut resumed = client.watch("app/", Some(watch.position())).await?;
+    assert!(matches!(resumed.next().await, Err(KeyError::ListAgain(_))));
+
+    let listing = client.list("app/").await?;
+    assert_eq!(listing.entries.len(), 1);
+    let offset = client.put("app/newer", "3").await?;
+    let mut fresh = client.watch("app/", Some(listing.end)).await?;
+    assert_eq!(fresh.next().await?[0].offset, offset);
     Ok(())
 }

@@ -33,7 +33,7 @@ const SCRAM: Way = Way::Login("SCRAM-SHA-256");
 const ANY_OPERATION: i8 = 1;
 
 /// Starts a secured quorum, and moves its users and rules into the log.
-fn switched(voters: VotersBuilder) -> TestResult<Secured> {
+pub fn switched(voters: VotersBuilder) -> TestResult<Secured> {
     let secured = Secured::of(voters)?;
     secured.switch();
     Ok(secured)
@@ -51,7 +51,7 @@ fn connect_to(address: &str, security: &ClientSecurity) -> io::Result<BlockingCl
 }
 
 /// Connects to node `id` and logs in as the test user.
-fn log_in(secured: &Secured, id: i32) -> io::Result<BlockingClient> {
+pub fn log_in(secured: &Secured, id: i32) -> io::Result<BlockingClient> {
     let security = secured.security(SCRAM).expect("the settings");
     connect_to(&secured.voters.listener(id, SCRAM.listener()), &security)
 }
@@ -69,7 +69,7 @@ fn command(secured: &Secured, words: &[&str], input: &str) -> Finished {
     run(secured.voters.client(words), input, WAIT_LIMIT)
 }
 
-fn create(secured: &Secured, creations: Vec<AclCreation>) -> TestResult<Vec<ErrorCode>> {
+pub fn create(secured: &Secured, creations: Vec<AclCreation>) -> TestResult<Vec<ErrorCode>> {
     let request = CreateAclsRequest {
         creations,
         ..Default::default()
@@ -79,7 +79,7 @@ fn create(secured: &Secured, creations: Vec<AclCreation>) -> TestResult<Vec<Erro
     Ok(response.results.iter().map(|it| it.error_code).collect())
 }
 
-fn rules(text: &str) -> Vec<AclCreation> {
+pub fn rules(text: &str) -> Vec<AclCreation> {
     let rules = parse_rules(text).expect("rules");
     rules.iter().map(Rule::to_wire).collect()
 }

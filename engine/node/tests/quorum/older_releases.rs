@@ -3,9 +3,10 @@
 
 use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
-    FailureDetection, Load, QUORATE, TestResult, WAIT_LIMIT, assert_refused, fixed_voters, quorate,
-    read_all, run, s, scratch_dir, wait_for,
+    Background, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT, Way,
+    assert_refused, cluster, fixed_voters, quorate, read_all, run, s, scratch_dir, wait_for,
 };
+use crate::quorum::embedded_counter::count;
 use crate::quorum::group_members::Member;
 use crate::quorum::histories::{format_anew, stored_history, unformatted};
 use crate::quorum::restoring::{SMALL, ask, compact_past, put};
@@ -23,6 +24,8 @@ const FIRST: &str = "ed5a09c";
 const SECOND: &str = "ab2ce7c";
 /// The commit of the third release, which supports log version 2: conditions and state machines.
 pub const THIRD: &str = "a60afe8";
+/// The commit of the fourth release, which supports log version 3: users and rules in the log.
+pub const FOURTH: &str = "8a29883e";
 
 /// Returns the path of an older release's binary, and builds the releases if necessary.
 pub fn release(commit: &str) -> PathBuf {
@@ -93,6 +96,84 @@ fn second_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
 #[test]
 fn third_release_is_upgraded_under_load() -> TestResult {
     rolling_upgrade_under_load(THIRD)
+}
+
+#[test]
+fn secured_fourth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
+    let old = release(FOURTH);
+    let mut secured = Secured::of(voters_running(&old))?;
+    secured.switch();
+    let load = Load::start_idempotent(&secured.voters.bootstrap(), 2);
+    for program in [Path::new(QUORATE), &old] {
+        for id in 1..=3 {
+            load.wait_for_acks(50);
+            switch(&mut secured.voters, id, program)?;
+        }
+        let as_user = |words| secured.client(Way::Login("SCRAM-SHA-256"), words);
+        run(as_user(&["quorum", "describe"])?, "", WAIT_LIMIT).expect_success();
+        assert_refused(
+            &run(as_user(&["quorum", "upgrade"])?, "", WAIT_LIMIT),
+            &["AUTHORIZATION_FAILED"],
+        );
+    }
+    load.wait_for_acks(50);
+    load.finish()
+        .assert_each_once(&read_all(&secured.voters.bootstrap()));
+    Ok(())
+}
+
+#[test]
+fn secured_embedded_nodes_of_the_fourth_release_are_upgraded_under_load_and_go_back() -> TestResult
+{
+    let old = release(&format!("{FOURTH}-counter"));
+    let mut cluster = cluster()?;
+    let dir = cluster.directory().display().to_string();
+    quorate(
+        &["certs", "--node", "localhost,127.0.0.1", "--dir", &dir],
+        "",
+        WAIT_LIMIT,
+    )
+    .expect_success();
+    let voters = [1, 2, 3]
+        .map(|id| format!("{id}@127.0.0.1:{}", cluster.free_port(id)))
+        .join(",");
+    let old_node = |id: i32| {
+        let mut command = Command::new(&old);
+        command.args([&dir, &id.to_string(), &voters]);
+        command
+    };
+    let values = |id| fs::read_to_string(format!("{dir}/values-{id}")).unwrap_or_default();
+    let wait_for_commits = |id| {
+        let wanted = values(id).lines().count() + 30;
+        wait_for("more commits", || {
+            (values(id).lines().count() >= wanted).then_some(())
+        });
+    };
+    (1..=3).try_for_each(|id| cluster.spawn(id, &mut old_node(id)))?;
+    (1..=3).for_each(wait_for_commits);
+    let mut upgraded = Vec::new();
+    for id in 1..=3 {
+        cluster.kill(id)?;
+        let (dir, voters) = (dir.clone(), voters.clone());
+        upgraded.push(Background::start(move |is_stopped| {
+            count(&dir, id, &voters, is_stopped)
+        }));
+        wait_for_commits(id);
+    }
+    for (id, node) in (1..).zip(upgraded) {
+        node.stop();
+        node.join();
+        cluster.spawn(id, &mut old_node(id))?;
+        wait_for_commits(id);
+    }
+    cluster.kill_all(&[1, 2, 3])?;
+    // After the loss of a commit, its value would be acknowledged a second time.
+    let all = [1, 2, 3].map(values).concat();
+    assert_eq!(
+        all.lines().collect::<std::collections::BTreeSet<_>>().len(),
+        all.lines().count()
+    );
+    Ok(())
 }
 
 #[test]

@@ -161,7 +161,14 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
                     assert!(gave_up.contains(address), "{address}: {finished:?}");
                 }
                 assert_eq!(
-                    gave_up.matches("Connection refused").count(),
+                    addresses
+                        .iter()
+                        .filter(|address| {
+                            gave_up.contains(&format!(
+                                "cannot connect to {address}: Connection refused"
+                            ))
+                        })
+                        .count(),
                     2,
                     "{finished:?}"
                 );

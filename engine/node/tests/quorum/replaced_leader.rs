@@ -6,7 +6,7 @@ use crate::common::{
     commit_offset, committed_offset, run, s, voters, wait_for, wait_within,
 };
 use quorate_raft::{ErrorCode, NodeId};
-use quorate_testbed::{Network, Voters, Way};
+use quorate_testbed::{Network, Voters};
 use quorate_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse, TOPIC_RESOURCE,
 };
@@ -148,18 +148,14 @@ fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
     // The old leader's port refuses connections, and no peer can tell it about the new epoch.
     let lease = Deadline::after(s(40));
     voters.network().close(old.leader_id);
+    voters
+        .network()
+        .cut_off(old.leader_id, voters.others(old.leader_id));
     let new = wait_within("an early election", s(30), || {
         voters.network().break_connections(old.leader_id);
         let leader = voters.try_leader()?;
         (leader.leader_epoch > old.leader_epoch).then_some(leader.leader_id)
     });
-    for id in voters.others(old.leader_id) {
-        let cut = Way {
-            is_cut: true,
-            ..Way::default()
-        };
-        voters.network().set_way(old.leader_id, id, cut);
-    }
     assert_eq!(commit_offset(voters.port(new), "g", 2), ErrorCode::NONE);
     let new_end = append(&voters, new)?;
 

@@ -2,7 +2,7 @@
 //!
 //! The compiler makes the check. The file was generated once from the documentation of that commit.
 //! Do not change it to match new code. Only types that mirror the protocol may gain fields or
-//! variants here. `simulate` is in `engine/sim/tests/seeds/a60afe8.rs`.
+//! variants here. `simulate` is in `engine/sim/tests/long/seeds/a60afe8.rs`.
 
 #![allow(unused, deprecated, unused_qualifications, clippy::all, clippy::pedantic)]
 

@@ -1,0 +1,49 @@
+//! Tests that a node which cannot start or has no quorum names the cause.
+
+use crate::common::{Started, TestResult, assert_refused, get, s};
+use quorate_client::{Client, ClientOptions, ListenerKind};
+use std::fs;
+
+#[test]
+fn the_log_the_probe_and_the_client_name_the_awaited_voter() -> TestResult {
+    let mut nodes = Started::new(2)?;
+    nodes.start(1);
+    let cause = format!("waiting for {}: ", nodes.list(&[2]));
+    nodes.wait_for_log(1, &cause);
+    nodes.wait_for("the cause in /readyz", || {
+        get(&nodes.admin(1), "/readyz")
+            .ok()
+            .filter(|page| page.body.contains(&cause))
+    });
+    let address: std::net::SocketAddr = nodes.client(1).parse()?;
+    let bootstrap = [(address.ip().to_string(), address.port())];
+    nodes.wait_for("the cause in the client's error", || {
+        let options = ClientOptions {
+            deadline: s(2),
+            ..ClientOptions::default()
+        };
+        let client = Client::builder(&bootstrap, ListenerKind::Client).options(options);
+        let error = quorate_client::run(client.connect())
+            .expect("a runtime")
+            .err()?;
+        error.to_string().contains(&cause).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
+fn nothing_is_formatted_without_the_certificate_or_in_a_directory_of_etcd() -> TestResult {
+    let nodes = Started::new(1)?;
+    let tls = "listener.security.protocol.map=CLIENT:SSL,CONTROLLER:PLAINTEXT";
+    let refused = nodes.refused(
+        1,
+        &["--set", tls, "--set", "ssl.keystore.location=none.pem"],
+    );
+    assert_refused(&refused, &["none.pem"]);
+    assert!(!nodes.dir(1).exists());
+
+    fs::create_dir_all(nodes.dir(1).join("member/snap"))?;
+    assert_refused(&nodes.refused(1, &[]), &["a data directory of etcd"]);
+    assert!(!nodes.dir(1).join("meta.properties").exists());
+    Ok(())
+}

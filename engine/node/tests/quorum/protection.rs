@@ -1,0 +1,259 @@
+//! Tests that a secured log does not open when nodes lack their security settings, and that access
+//! control never costs a majority its election.
+
+use crate::common::{
+    Finished, Started, TestResult, WAIT_LIMIT, assert_refused, quorate, scratch_dir,
+};
+use std::fs;
+use tempfile::TempDir;
+
+const AUTHORIZER: &str =
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
+const OVERRIDE: &str = "quorate.security.downgrade=true";
+
+/// Nodes of `quorate start` with an authorizer. The harness is the anonymous super user.
+struct Guarded {
+    nodes: Started,
+    files: TempDir,
+}
+
+impl Guarded {
+    /// Starts a quorum in which each node has its own certificate. Only the first voters are super
+    /// users.
+    fn start(voters: u16) -> TestResult<Self> {
+        let mut quorum = Self {
+            nodes: Started::new(voters)?,
+            files: scratch_dir(),
+        };
+        let dir = quorum.files.path().display().to_string();
+        let super_users: Vec<_> = (1..=voters).map(|id| format!("User:CN=n{id}")).collect();
+        for id in 1..=voters + 1 {
+            let names = format!("n{id},127.0.0.1");
+            quorate(&["certs", "--dir", &dir, "--node", &names], "", WAIT_LIMIT).expect_success();
+            let settings = format!(
+                "{AUTHORIZER}super.users=User:ANONYMOUS;{}
+                 listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:SSL
+                 ssl.client.auth=required
+                 ssl.keystore.location={dir}/n{id}.pem
+                 ssl.truststore.location={dir}/ca.pem\n",
+                super_users.join(";")
+            );
+            fs::write(quorum.config(id), settings)?;
+        }
+        for id in 1..=voters {
+            quorum
+                .nodes
+                .start_new(id, &["--config", &quorum.config(id)]);
+        }
+        for id in 1..=voters {
+            quorum.nodes.wait_for_bootstrap(id);
+            quorum
+                .nodes
+                .wait_for_log(id, "the log's users and rules count");
+        }
+        Ok(quorum)
+    }
+
+    fn config(&self, id: u16) -> String {
+        format!("{}/{id}.properties", self.files.path().display())
+    }
+
+    fn restart(&mut self, id: u16) {
+        self.nodes.start_with(id, &["--config", &self.config(id)]);
+    }
+
+    /// Gives a new node its right, and starts it as an observer.
+    fn add_node(&mut self, id: u16) -> TestResult {
+        let rule = format!("allow CLUSTER_ACTION cluster * User:CN=n{id}");
+        self.nodes.until_done(&["acl", "add", &rule]);
+        fs::create_dir(self.nodes.dir(id))?;
+        fs::write(self.nodes.dir(id).join("acls.txt"), rule)?;
+        let peers = format!("{},{}", self.nodes.peer(1), self.nodes.peer(2));
+        let (config, own) = (self.config(id), self.nodes.peer(id));
+        self.nodes.start_with(
+            id,
+            &[
+                "--config",
+                &config,
+                "--join",
+                &peers,
+                "--listen-peers",
+                &own,
+            ],
+        );
+        self.nodes
+            .wait_for_log(id, "the log's users and rules count");
+        Ok(())
+    }
+
+    /// Asks for a reassignment, and waits until it is held back for `stopped` with `voters` left.
+    fn expect_wait(&self, target: &str, stopped: u16, voters: &str) {
+        let remedy = format!("refuse it in an election: {stopped}. Start them, or reassign");
+        self.nodes.wait_for("the remedy", || {
+            let Finished { stdout, .. } =
+                self.nodes.ask(&["quorum", "reassign", "--voters", target]);
+            (stdout.contains(&remedy) && stdout.starts_with(&format!("voters {voters} ")))
+                .then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_node_becomes_a_voter_only_after_the_voters_that_stay_have_its_right() -> TestResult {
+    let mut quorum = Guarded::start(3)?;
+    quorum.nodes.stop(3);
+    quorum.add_node(4)?;
+    quorum.expect_wait("1,3,4", 3, "1,2,3");
+    quorum.restart(3);
+    quorum
+        .nodes
+        .until_done(&["quorum", "reassign", "--voters", "1,3,4", "--wait"]);
+
+    // Node 3 falls behind, so only node 4 can win, and it needs the vote of node 3.
+    quorum.nodes.kill(3);
+    quorum.nodes.put("color", "blue");
+    quorum.nodes.kill(2);
+    quorum.nodes.kill(1);
+    quorum.restart(3);
+    assert_eq!(quorum.nodes.get("color").trim(), "blue");
+    Ok(())
+}
+
+#[test]
+fn one_of_two_dead_voters_is_replaced_in_a_quorum_of_five() -> TestResult {
+    let mut quorum = Guarded::start(5)?;
+    quorum.nodes.kill(4);
+    quorum.nodes.kill(5);
+    quorum.add_node(6)?;
+    quorum
+        .nodes
+        .wait_for("the refusal of a single addition", || {
+            let added = quorum.nodes.ask(&["quorum", "add-voter", "--id", "6"]);
+            assert!(!added.status.success(), "{added:?}");
+            added.stderr.contains("would refuse it").then_some(())
+        });
+    quorum.expect_wait("1,2,3,5,6", 5, "1,2,3,5");
+    quorum
+        .nodes
+        .until_done(&["quorum", "reassign", "--voters", "1,2,3,6", "--wait"]);
+    quorum.restart(5);
+    quorum
+        .nodes
+        .until_done(&["quorum", "reassign", "--voters", "1,2,3,5,6", "--wait"]);
+    Ok(())
+}
+
+#[test]
+fn the_directory_and_the_log_each_keep_a_node_without_its_settings_from_starting() -> TestResult {
+    let Guarded {
+        mut nodes,
+        files: _files,
+    } = Guarded::start(1)?;
+    nodes.until_done(&["acl", "add", "allow READ topic * User:alice"]);
+    nodes.put("color", "blue");
+    nodes.kill(1);
+    let record = nodes.dir(1).join("quorate-enforced");
+    assert_refused(
+        &nodes.refused(1, &[]),
+        &["has enforced access rules", OVERRIDE],
+    );
+    fs::write(&record, "")?;
+    assert_refused(&nodes.refused(1, &[]), &["has enforced access rules"]);
+    fs::remove_file(&record)?;
+    assert_refused(&nodes.refused(1, &[]), &["the log has access rules"]);
+    nodes.start_with(1, &["--set", OVERRIDE]);
+    assert_eq!(nodes.get("color").trim(), "blue");
+    nodes.stop(1);
+    assert_refused(&nodes.refused(1, &[]), &["the log has access rules"]);
+    Ok(())
+}
+
+#[test]
+fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestResult {
+    let mut nodes = Started::new(1)?;
+    fs::create_dir(nodes.dir(1))?;
+    let users = nodes.dir(1).join("users.txt").display().to_string();
+    quorate(
+        &["user", "add", "alice", "--file", &users],
+        "secret",
+        WAIT_LIMIT,
+    )
+    .expect_success();
+    let logins = "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
+    nodes.start_new(1, &["--set", logins]);
+    nodes.wait_for_log(1, "the log's users and rules count");
+    let joined = nodes.refused(
+        2,
+        &["--join", &nodes.peer(1), "--listen-peers", &nodes.peer(2)],
+    );
+    assert_refused(&joined, &["the log has users"]);
+    nodes.kill(1);
+    assert_refused(&nodes.refused(1, &[]), &["has enforced users"]);
+    // An authorizer does not make up for the logins, because it may trust anonymous clients.
+    let trusting = [
+        "--set",
+        AUTHORIZER.trim(),
+        "--set",
+        "super.users=User:ANONYMOUS",
+    ];
+    assert_refused(&nodes.refused(1, &trusting), &["has enforced users"]);
+    Ok(())
+}
+
+#[test]
+fn a_restore_is_protected_before_its_records_arrive() -> TestResult {
+    let mut quorum = Guarded::start(1)?;
+    quorum.nodes.put("color", "blue");
+    let backup = quorum.files.path().join("backup").display().to_string();
+    quorum.nodes.until_done(&["snapshot", "save", &backup]);
+    quorum.nodes.stop(1);
+    let (dir, config) = (quorum.nodes.dir(1), quorum.config(9));
+    fs::copy(dir.join("commands.properties"), &config)?;
+    fs::remove_dir_all(&dir)?;
+    let format = [
+        "format",
+        "--config",
+        &config,
+        "--from",
+        &backup,
+        "--flush-method",
+        "dsync",
+    ];
+
+    // This folder makes the last step of formatting fail, which leaves what a kill would leave.
+    fs::create_dir_all(dir.join("meta.properties.tmp"))?;
+    assert!(!quorate(&format, "", WAIT_LIMIT).status.success());
+    assert!(dir.join("quorate-restored").exists());
+    fs::remove_dir_all(&dir)?;
+
+    quorate(&format, "", WAIT_LIMIT).expect_success();
+    assert_refused(
+        &quorum.nodes.refused(1, &[]),
+        &["the restored backup had access rules"],
+    );
+    quorum.restart(1);
+    assert_eq!(quorum.nodes.get("color").trim(), "blue");
+    quorum.nodes.kill(1);
+    assert_refused(
+        &quorum.nodes.refused(1, &[]),
+        &["has enforced access rules"],
+    );
+    Ok(())
+}
+
+#[test]
+fn a_deny_rule_that_the_log_has_not_taken_stays_a_problem() -> TestResult {
+    let mut quorum = Guarded::start(3)?;
+    quorum.nodes.kill(3);
+    fs::remove_dir_all(quorum.nodes.dir(3))?;
+    fs::create_dir(quorum.nodes.dir(3))?;
+    fs::write(
+        quorum.nodes.dir(3).join("acls.txt"),
+        "deny READ topic * User:eve",
+    )?;
+    quorum.restart(3);
+    quorum
+        .nodes
+        .wait_for_log(3, "differ in rule `deny READ topic * User:eve`");
+    Ok(())
+}
