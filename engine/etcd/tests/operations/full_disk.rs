@@ -1,10 +1,10 @@
 //! Tests that a member without disk space for its next segment reports it and turns clients away.
 
 use crate::common::members::Members;
-use crate::common::{assert_has, output};
+use crate::common::{assert_has, output, pause};
 use quorate_testbed::FailureDetection;
 use std::process::Command;
-use std::{fs, io};
+use std::{fs, io, thread};
 
 /// A small tmpfs that is mounted on a member's data directory, and unmounted on drop.
 struct Disk(String);
@@ -131,4 +131,33 @@ fn two_full_members_of_three_stop_writes_and_no_read() {
     session.run("until get {key: a} => {kvs: [a]}");
     full.iter().for_each(|disk| disk.free_space());
     session.run("until puts b");
+}
+
+#[test]
+fn a_follower_serves_reads_while_a_full_leader_refuses_its_writes() {
+    let members = Members::new(3, "");
+    let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
+    let members = members.started();
+    let mut session = members.session(members.roles()[0]);
+    session.run("puts a");
+    let large = format!("put {{key: large, value: {}}}", "v".repeat(20_000));
+    members.wait_for("full disks", || {
+        disks.iter().for_each(Disk::fill);
+        session.call(&large).err()
+    });
+    let [_, follower, _] = members.roles();
+    thread::scope(|scope| {
+        let reader = scope.spawn(|| {
+            let mut session = members.session(follower);
+            for _ in 0..10 {
+                pause(100);
+                session.run("get {key: a} => {kvs: [a]}");
+            }
+        });
+        // The writes overlap, so that one is pending for the whole timeout of each read.
+        while !reader.is_finished() {
+            scope.spawn(|| drop(members.session(follower).call("put {key: b}")));
+            pause(1_000);
+        }
+    });
 }

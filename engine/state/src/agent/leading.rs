@@ -94,7 +94,16 @@ impl Leading {
             to,
             response,
             round,
-            end: session.end,
+            // A read does not wait for the proposals of earlier requests, which may never commit.
+            end: if request
+                .batches
+                .as_ref()
+                .is_some_and(|batches| !batches.is_empty())
+            {
+                session.end
+            } else {
+                Offset(0)
+            },
             deadline: cx.now.instant.plus_ms(HOLD_MS),
         });
     }

@@ -3,6 +3,9 @@
 //! One request can carry proposals, a read confirmation, state hashes and apply progress. Several
 //! requests are pipelined. If one fails, all are abandoned, and their unacknowledged contents are
 //! resent after an exponential backoff.
+//!
+//! A leader that refuses proposals, as on a full disk, can still confirm reads. After a failure,
+//! the waiting reads are therefore retried alone, and the proposals follow when that has succeeded.
 
 use super::context::{Context, HOLD_MS, Leadership, RETRY_MS};
 use super::pace::Pace;
@@ -29,6 +32,8 @@ struct InFlightRequest {
     id: u64,
     epoch: Epoch,
     last_read: Option<u64>,
+    /// Whether this request retries reads ahead of proposals that wait for its response.
+    holds_proposals_back: bool,
     deadline: Instant,
 }
 
@@ -47,6 +52,8 @@ pub(super) struct Uplink {
     flights: VecDeque<InFlightRequest>,
     paused_until: Option<Instant>,
     pause_ms: u64,
+    /// Whether the next request is the first one after a failure.
+    is_retrying: bool,
     /// When to next report the version and state hashes.
     pub state_at: Instant,
     /// The error message if the last Propose request failed. On the leader, the error message if
@@ -87,6 +94,15 @@ impl Uplink {
                 || has_passed(own.pace.applied, 1) && silent_ms >= PACE_MAX_MS)
     }
 
+    fn may_send(&self) -> bool {
+        self.paused_until.is_none()
+            && self.flights.len() < IN_FLIGHT_MAX
+            && self
+                .flights
+                .front()
+                .is_none_or(|first| !first.holds_proposals_back)
+    }
+
     pub(super) fn send(
         &mut self,
         cx: &mut Context,
@@ -96,12 +112,14 @@ impl Uplink {
     ) {
         let (now, epoch) = (cx.now.instant, cx.raft().epoch());
         self.paused_until.take_if(|until| *until <= now);
-        while self.paused_until.is_none() && self.flights.len() < IN_FLIGHT_MAX {
+        while self.may_send() {
             let has_proposals = proposals.as_mut().is_some_and(|own| own.has_unsent(epoch));
             let (last_read, has_state) = (reads.ask(), self.state_at <= now);
             if !has_proposals && last_read.is_none() && !has_state && !self.is_pace_due(cx, own) {
                 return;
             }
+            let holds_proposals_back =
+                std::mem::take(&mut self.is_retrying) && has_proposals && last_read.is_some();
             let mut request = ProposeRequest {
                 has_reads: last_read.is_some(),
                 applied: own.pace.applied,
@@ -110,7 +128,10 @@ impl Uplink {
                 ..cx.propose_request()
             };
             self.paced = (own.pace.applied, now);
-            if let Some(proposals) = proposals.as_mut().filter(|_| has_proposals) {
+            if let Some(proposals) = proposals
+                .as_mut()
+                .filter(|_| has_proposals && !holds_proposals_back)
+            {
                 proposals.fill(
                     &mut request,
                     STEP_BYTES.min(cx.setup.limits.frame_bytes_max - FRAME_EXTRA_BYTES),
@@ -132,6 +153,7 @@ impl Uplink {
                 id,
                 epoch,
                 last_read,
+                holds_proposals_back,
                 deadline,
             });
             cx.send(id, request, deadline);
@@ -169,11 +191,14 @@ impl Uplink {
             self.pause_ms = (2 * self.pause_ms).clamp(RETRY_MS, RETRY_MAX_MS);
             (self.paused_until, self.state_at) = (Some(now.plus_ms(self.pause_ms)), now);
             self.flights.clear();
+            self.is_retrying = true;
             proposals.send_again();
             reads.ask_again();
             return None;
         };
-        (self.last_error, self.pause_ms) = (None, 0);
+        if !flight.holds_proposals_back {
+            (self.last_error, self.pause_ms) = (None, 0);
+        }
         self.majority_applied = (done.applied >= Offset(0)).then_some(done.applied);
         if let Some(last) = flight.last_read {
             reads.on_confirmed(last, done.committed);
