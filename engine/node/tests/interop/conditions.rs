@@ -22,7 +22,7 @@ use tokio::runtime::Runtime;
 const KEY: &str = "counter";
 const ALL: Range<usize> = 0..10;
 /// The maximum number of leader kills. The test needs a kill that loses the winner's response but
-/// keeps its record, and not every kill does that.
+/// keeps its record, and a leader may resign before a slow client has sent anything.
 const KILLS_MAX: usize = 20;
 
 /// A set of producers from one client library, with one producer for each writer.
@@ -156,15 +156,18 @@ impl<W: Writers> Counter<W> {
     /// Returns whether an increment that this leader appended has survived.
     fn race_through_a_kill(&mut self, count: usize) -> TestResult<bool> {
         let old = self.voters.leader()?;
-        for id in self.voters.others(old.leader_id) {
+        // Two of the four voters store the increment, which does not commit it. The next leader
+        // needs the vote of the follower that has it.
+        for id in self.voters.others(old.leader_id).into_iter().skip(1) {
             self.voters.pause(id)?;
         }
         let values = self.start(ALL, count);
-        wait_for("the leader appends or resigns", || {
+        wait_for("the leader replicates or resigns", || {
             let now = self.voters.describe(old.leader_id);
             let is_idle = now.is_some_and(|now| {
                 let ends = now.current_voters.iter().map(|voter| voter.log_end_offset);
-                ends.max() == Some(old.high_watermark)
+                now.leader_epoch == old.leader_epoch
+                    && ends.filter(|end| *end > old.high_watermark).count() < 2
             });
             (!is_idle).then_some(())
         });
@@ -191,7 +194,7 @@ fn count_exactly<W: Writers>(
     producer: Producer,
     connect: impl FnOnce(&str) -> W,
 ) -> TestResult {
-    let voters = fault_voters(3).start()?;
+    let voters = fault_voters(4).start()?;
     let mut counter = Counter {
         writers: connect(&voters.bootstrap()),
         voters,
