@@ -117,12 +117,10 @@ impl Rights<'_> {
     }
 
     /// Checks that the caller's roles together grant `access` to the whole key range.
+    ///
+    /// A reversed range is empty, and needs only its first key. Another verdict would need a new
+    /// state version, because members must apply a logged Txn as every earlier release did.
     pub fn check_keys(&self, access: Access, keys: Interval<'_>) -> Result<()> {
-        // A reversed range is empty, but etcd may deny it unless the keys between its ends are
-        // permitted too.
-        if !matches!(keys.1, [] | [0]) && keys.1 < keys.0 {
-            self.check_keys(access, Interval(keys.1, keys.0))?;
-        }
         let (mut from, mut step) = (keys.0, 0);
         while let End::Before(next) = self.end_from(access, from, step)?
             && keys.has(next)

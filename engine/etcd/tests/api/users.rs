@@ -51,12 +51,12 @@ pub fn ann(members: &Members, member: u16) -> Session {
 }
 
 #[test]
-fn a_reversed_range_needs_the_keys_between_its_ends() {
+fn a_reversed_range_needs_only_its_first_key() {
     let members = with_auth(1, "");
     let ann = ann(&members, 0);
-    ann.call("get {key: a5, end: a1}").unwrap();
+    ann.call("get {key: r, end: a1}").unwrap();
     assert_has(
-        &ann.call("get {key: r, end: a1}").unwrap_err().text,
+        &ann.call("get {key: c, end: a1}").unwrap_err().text,
         "permission denied",
     );
 }
