@@ -14,6 +14,7 @@ pub(crate) mod rules;
 pub(crate) mod stores;
 pub(crate) mod trust;
 mod verifier;
+mod well_formed;
 
 use crate::SecurityError;
 use crate::tls::chains::TrustStore;

@@ -197,7 +197,10 @@ fn explain(error: &Error) -> String {
             "the client's certificate is not valid yet"
         }
         Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
-            "the client's certificate lacks the usage clientAuth"
+            "the client's certificate lacks the usage clientAuth, or a key usage for TLS"
+        }
+        Error::InvalidCertificate(UnsupportedSignatureAlgorithmContext { .. }) => {
+            "the client's certificate has a weak or unknown signature. Sign it again with -sha256"
         }
         Error::InvalidMessage(_) => "the client does not speak TLS. Let it use https",
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {

@@ -8,6 +8,7 @@
 use super::constraints::{allows_host, allows_uris};
 use super::masked::{Masked, OverOriginal, original_of, signed_part};
 use super::refusal::Refusal;
+use super::well_formed;
 use crate::SecurityError;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
@@ -168,6 +169,12 @@ fn check_issuers(
         .map(|der| X509Certificate::from_der(der).map(|(_, certificate)| certificate))
         .collect::<Result<_, _>>()
         .map_err(|error| format!("a certificate of its chain cannot be read: {error}"))?;
+    for certificate in &path {
+        well_formed::check(certificate).map_err(|fault| {
+            let subject = certificate.subject().to_string();
+            format!("the certificate of {subject:?} {fault}. Issue it again")
+        })?;
+    }
     // Policies are not tracked along a path, so a demand for one cannot be checked.
     if path[..path.len() - 1].iter().any(requires_policy) {
         return Err(

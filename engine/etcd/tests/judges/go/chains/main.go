@@ -65,6 +65,7 @@ var variations = map[string]variation{
 	"requires a policy":    extension(false, []byte{0x30, 3, 0x80, 1, 0}, 2, 5, 29, 36),
 	"inhibits any policy":  extension(true, []byte{2, 1, 0}, 2, 5, 29, 54),
 	"critical issuer name": extension(true, []byte{0x30, 3, 0x82, 1, 'a'}, 2, 5, 29, 18),
+	"critical OID as name": extension(true, []byte{0x30, 5, 0x88, 3, 42, 3, 4}, 2, 5, 29, 17),
 	"unknown":              extension(false, []byte{5, 0}, 1, 2, 3, 4),
 	"critical unknown":     extension(true, []byte{5, 0}, 1, 2, 3, 4),
 }
