@@ -257,3 +257,41 @@ fn a_deny_rule_that_the_log_has_not_taken_stays_a_problem() -> TestResult {
         .wait_for_log(3, "differ in rule `deny READ topic * User:eve`");
     Ok(())
 }
+
+#[test]
+fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> TestResult {
+    let (mut nodes, files) = (Started::new(1)?, scratch_dir());
+    let dir = files.path().display().to_string();
+    quorate(
+        &["certs", "--dir", &dir, "--node", "n1,127.0.0.1"],
+        "",
+        WAIT_LIMIT,
+    )
+    .expect_success();
+    let config = format!("{dir}/node.properties");
+    let settings = format!(
+        "listener.security.protocol.map=CLIENT:SSL,CONTROLLER:SSL
+         ssl.client.auth=required
+         ssl.keystore.location={dir}/n1.pem
+         ssl.truststore.location={dir}/ca.pem"
+    );
+    fs::write(&config, settings)?;
+    nodes.start_new(1, &["--config", &config]);
+    nodes.wait_for_bootstrap(1);
+    nodes.kill(1);
+    assert_refused(
+        &nodes.refused(1, &[]),
+        &["has enforced client certificates"],
+    );
+    let any_peer = "listener.name.controller.ssl.client.auth=none";
+    assert_refused(
+        &nodes.refused(1, &["--config", &config, "--set", any_peer]),
+        &["has enforced authentication of nodes"],
+    );
+    for flags in [&["--set", OVERRIDE][..], &[]] {
+        nodes.start_with(1, flags);
+        nodes.put("color", "blue");
+        nodes.stop(1);
+    }
+    Ok(())
+}

@@ -29,15 +29,24 @@ pub(super) struct Protection {
     pub users: bool,
     /// A client listener tells users apart.
     pub client_users: bool,
+    /// A client listener requires a login or a certificate.
+    pub client_authentication: bool,
+    /// A controller listener requires a login or a certificate.
+    pub peer_authentication: bool,
 }
 
 impl Protection {
     /// Returns the protection that `settings` turn on.
     fn configured(settings: &NodeSettings) -> Self {
+        let has_authentication =
+            |kind| listeners(settings, kind).any(|listener| authenticates(settings, listener));
         Self {
             rules: settings.rules_file.is_some(),
             users: settings.has_login(),
-            client_users: client_listeners(settings).any(|listener| listener.protocol.has_login()),
+            client_users: listeners(settings, ListenerKind::Client)
+                .any(|listener| listener.protocol.has_login()),
+            client_authentication: has_authentication(ListenerKind::Client),
+            peer_authentication: has_authentication(ListenerKind::Controller),
         }
     }
 
@@ -49,7 +58,7 @@ impl Protection {
                 return Self {
                     rules,
                     users,
-                    client_users: false,
+                    ..Self::default()
                 };
             }
             text => text.unwrap_or_default(),
@@ -59,6 +68,8 @@ impl Protection {
             rules: is_on("rules"),
             users: is_on("users"),
             client_users: is_on("client.users"),
+            client_authentication: is_on("client.authentication"),
+            peer_authentication: is_on("peer.authentication"),
         }
     }
 
@@ -70,6 +81,8 @@ impl Protection {
             new.rules |= recorded.rules;
             new.users |= recorded.users;
             new.client_users |= recorded.client_users;
+            new.client_authentication |= recorded.client_authentication;
+            new.peer_authentication |= recorded.peer_authentication;
         }
         if new == recorded {
             return Ok(());
@@ -78,8 +91,14 @@ impl Protection {
             rules,
             users,
             client_users,
+            client_authentication,
+            peer_authentication,
         } = new;
-        let text = format!("rules={rules}\nusers={users}\nclient.users={client_users}\n");
+        let text = format!(
+            "rules={rules}\nusers={users}\nclient.users={client_users}\n\
+             client.authentication={client_authentication}\n\
+             peer.authentication={peer_authentication}\n"
+        );
         replace(&dir.join(ENFORCED_NAME), &text)
     }
 
@@ -87,7 +106,7 @@ impl Protection {
         tables.map_or_else(Self::default, |tables| Self {
             rules: tables.entry_count(AccessTable::Rules) > 0,
             users: tables.row_count(AccessTable::Users) > 0,
-            client_users: false,
+            ..Self::default()
         })
     }
 
@@ -97,10 +116,22 @@ impl Protection {
         let configured = Self::configured(settings);
         let lacks_logins =
             (self.users && !configured.users) || (self.client_users && !configured.client_users);
+        let opens_to_clients = self.client_authentication
+            && !configured.client_authentication
+            && listeners(settings, ListenerKind::Client).next().is_some();
+        // Without an authorizer, any peer can read the log and add a user for itself.
+        let opens_to_peers = self.peer_authentication
+            && !configured.peer_authentication
+            && configured.client_authentication
+            && !configured.rules;
         let fault = if self.rules && !configured.rules {
             "access rules, but authorizer.class.name is not set"
         } else if lacks_logins && !all_listeners_authenticate(settings) {
             "users, but clients need no login (listener.security.protocol.map)"
+        } else if opens_to_clients {
+            "client certificates, but clients need none (ssl.client.auth)"
+        } else if opens_to_peers {
+            "authentication of nodes, but the controller listener admits anyone (ssl.client.auth)"
         } else {
             return Ok(());
         };
@@ -114,20 +145,27 @@ impl Protection {
     }
 }
 
-fn client_listeners(settings: &NodeSettings) -> impl Iterator<Item = &ListenerSettings> {
+fn listeners(
+    settings: &NodeSettings,
+    kind: ListenerKind,
+) -> impl Iterator<Item = &ListenerSettings> {
     settings
         .listeners
         .iter()
-        .filter(|listener| listener.kind == ListenerKind::Client)
+        .filter(move |listener| listener.kind == kind)
 }
 
-/// Returns whether every listener requires a login or a certificate.
+/// Returns whether `listener` requires a login or a certificate.
+fn authenticates(settings: &NodeSettings, listener: &ListenerSettings) -> bool {
+    let needs_certificate = settings
+        .value(&listener.name, "ssl.client.auth")
+        .is_some_and(|value| value.eq_ignore_ascii_case("required"));
+    listener.protocol.has_login() || (listener.protocol.is_encrypted() && needs_certificate)
+}
+
 fn all_listeners_authenticate(settings: &NodeSettings) -> bool {
-    let authenticates = |listener: &ListenerSettings| {
-        let needs_certificate = settings
-            .value(&listener.name, "ssl.client.auth")
-            .is_some_and(|value| value == "required");
-        listener.protocol.has_login() || (listener.protocol.is_encrypted() && needs_certificate)
-    };
-    settings.listeners.iter().all(authenticates)
+    settings
+        .listeners
+        .iter()
+        .all(|listener| authenticates(settings, listener))
 }

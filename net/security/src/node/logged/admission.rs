@@ -8,7 +8,7 @@ use crate::login::scram::{Credential, Hash};
 use crate::login::users::Passwords;
 use crate::node::change::{CLUSTER, TOPIC};
 use crate::node::guard::Guard;
-use crate::node::principal::Principal;
+use crate::node::principal::{ANONYMOUS, Principal};
 use crate::node::rule_ref::RuleRef;
 use crate::node::rules::Rights;
 use crate::node::state::{OPEN_CLUSTER, State};
@@ -109,6 +109,10 @@ impl Guard {
         let is_closed = is_guarded && self.view.load().is_unsure;
         match is_closed && !is_node && !self.is_super_user(principal) {
             true if is_client => Err(SecurityError::new(UNSURE)),
+            true if principal.name == ANONYMOUS => Err(SecurityError::new(format!(
+                "{UNSURE}. If User:ANONYMOUS is a node, set ssl.client.auth=required or a login \
+                 for the controller listener"
+            ))),
             true => Err(SecurityError::new(format!(
                 "{UNSURE}. If {:?} is a node, allow it CLUSTER_ACTION in this node's acls.txt",
                 principal.name
