@@ -133,7 +133,8 @@ fn damaged_frames_of_every_request_move_nothing() -> TestResult {
     quorum.assert_unaffected()
 }
 
-/// In KAFKA-2878, a small frame that announced billions of elements allocated gigabytes.
+/// Checks that a node reserves no memory for elements that a request only announces. A small frame
+/// could otherwise allocate gigabytes, as in Kafka's bug KAFKA-2878.
 #[test]
 fn announced_counts_reserve_nothing() -> TestResult {
     const CONNECTIONS: usize = 900;

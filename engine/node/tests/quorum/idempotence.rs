@@ -181,7 +181,8 @@ fn a_duplicate_is_answered_no_sooner_than_its_original_is_committed() -> TestRes
     Ok(())
 }
 
-/// In Redpanda issue 22670, an idle producer's state expired and its next batch was rejected.
+/// Checks that an idle producer can still append after its state has expired on the leader.
+/// Redpanda's issue 22670 describes the failure in which its next batch is rejected.
 #[test]
 fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
