@@ -130,6 +130,16 @@ impl NodeSettings {
             .any(|listener| listener.protocol.has_login())
     }
 
+    /// Returns whether `listener` requires a login or a certificate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn authenticates(&self, listener: &ListenerSettings) -> bool {
+        let needs_certificate = self
+            .value(&listener.name, "ssl.client.auth")
+            .is_some_and(|value| value.eq_ignore_ascii_case("required"));
+        listener.protocol.has_login() || (listener.protocol.is_encrypted() && needs_certificate)
+    }
+
     pub(crate) fn allows_downgrade(&self) -> bool {
         self.values
             .get(DOWNGRADE_KEY)

@@ -97,10 +97,8 @@ fn of_open_listeners(values: &Values, settings: &NodeSettings) -> Vec<String> {
     let (file, all) = (values.path().display(), &settings.listeners);
     let mut warnings = Vec::new();
     let is_open = |one: &&ListenerSettings| {
-        let asks = settings.value(&one.name, keys::SSL_CLIENT_AUTH.name);
-        let asks = asks.is_some_and(|asks| asks.eq_ignore_ascii_case("required"));
-        let is_named = one.protocol.has_login() || (one.protocol.is_encrypted() && asks);
-        one.kind == ListenerKind::Controller && (!is_named || settings.takes_plain_peers)
+        one.kind == ListenerKind::Controller
+            && (!settings.authenticates(one) || settings.takes_plain_peers)
     };
     let remedy = match settings.rules_file {
         None => Some("set authorizer.class.name"),

@@ -39,7 +39,7 @@ impl Protection {
     /// Returns the protection that `settings` turn on.
     fn configured(settings: &NodeSettings) -> Self {
         let has_authentication =
-            |kind| listeners(settings, kind).any(|listener| authenticates(settings, listener));
+            |kind| listeners(settings, kind).any(|listener| settings.authenticates(listener));
         Self {
             rules: settings.rules_file.is_some(),
             users: settings.has_login(),
@@ -155,17 +155,9 @@ fn listeners(
         .filter(move |listener| listener.kind == kind)
 }
 
-/// Returns whether `listener` requires a login or a certificate.
-fn authenticates(settings: &NodeSettings, listener: &ListenerSettings) -> bool {
-    let needs_certificate = settings
-        .value(&listener.name, "ssl.client.auth")
-        .is_some_and(|value| value.eq_ignore_ascii_case("required"));
-    listener.protocol.has_login() || (listener.protocol.is_encrypted() && needs_certificate)
-}
-
 fn all_listeners_authenticate(settings: &NodeSettings) -> bool {
     settings
         .listeners
         .iter()
-        .all(|listener| authenticates(settings, listener))
+        .all(|listener| settings.authenticates(listener))
 }
