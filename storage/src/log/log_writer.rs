@@ -105,6 +105,8 @@ struct NoRoom {
     why: StorageError,
     /// Whether a retry has been requested or is running.
     is_trying: bool,
+    /// Whether the failed job was a trim, which must then wait for the retry like other work.
+    is_of_trim: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Tests a disk on which another program takes every block that the log frees.
 
 use crate::common::{Driver, Rng, config, dir, open};
-use quorate_raft::{ElectionState, Epoch, Offset};
+use quorate_raft::{ElectionState, Epoch, Offset, OffsetAndEpoch};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{read_quorum_state, write_quorum_state};
+use quorate_storage::{LogEvent, read_quorum_state, write_quorum_state};
 use std::error::Error;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -85,6 +85,25 @@ fn a_restart_replaces_a_segment_that_is_used_up_by_the_spare() {
     driver.append(2, 20_000, 3);
     settle_with_retry(&mut driver).unwrap();
     assert_eq!(driver.read_all().len(), FIRST_BATCHES + 2);
+}
+
+#[test]
+fn a_trim_that_found_no_space_waits_for_the_retry_and_then_reports_space() {
+    let (disk, mut driver) = exhausted();
+    disk.limit_room(None);
+    driver.fill(1, 20, 4000);
+    let last = driver
+        .index
+        .segment_of(Offset(driver.writer.flushed_end().0 - 1))
+        .unwrap();
+    disk.limit_room(Some(0));
+    driver.writer.trim(OffsetAndEpoch::new(last, Epoch(1)));
+    driver.start();
+    assert_eq!(driver.complete(0).unwrap(), Some(LogEvent::DiskFull));
+    assert!(driver.writer.poll().is_none());
+    disk.limit_room(None);
+    driver.writer.try_again();
+    assert!(driver.settle().unwrap().contains(&LogEvent::DiskHasRoom));
 }
 
 /// Kills the process at each step of one vote, and cuts the power at each step of the next one.

@@ -32,7 +32,9 @@ impl<D: Disk> LogWriter<D> {
             }
             Done::EndNoted | Done::RecoveryPointWritten => {
                 self.maintenance.end(MaintenanceJob::Note);
-                return Ok(None);
+                if !self.has_nothing_to_retry() {
+                    return Ok(None);
+                }
             }
             Done::Rolled => {
                 self.is_renaming = false;
@@ -52,6 +54,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     fn on_no_room(&mut self, why: StorageError, undone: Undone<D>) -> Option<LogEvent> {
+        let is_of_trim = matches!(undone, Undone::Trim(_));
         match undone {
             Undone::EpochCheckpoint => self.in_flight = InFlight::Nothing,
             Undone::Trim(start) => {
@@ -67,6 +70,7 @@ impl<D: Disk> LogWriter<D> {
         let no_room = NoRoom {
             why,
             is_trying: false,
+            is_of_trim,
         };
         let before = self.no_room.replace(no_room);
         before.is_none().then_some(LogEvent::DiskFull)

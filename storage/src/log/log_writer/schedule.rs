@@ -102,9 +102,11 @@ impl<D: Disk> LogWriter<D> {
             self.trim_without_roll();
         }
         // Trimming frees space, so it must not wait for indexes that are blocked by a full disk.
-        if (self.unfinished.is_none() || self.waits_for_room())
-            && let Some(trim) = self.start_trim()
-        {
+        let may_trim = match &self.no_room {
+            Some(no_room) if !no_room.is_trying => !no_room.is_of_trim,
+            _ => self.unfinished.is_none(),
+        };
+        if may_trim && let Some(trim) = self.start_trim() {
             return Some(trim);
         }
         if self.waits_for_room() {
@@ -117,7 +119,23 @@ impl<D: Disk> LogWriter<D> {
         if self.state == State::Closing && self.queue.front().is_none() {
             return None;
         }
+        if self.has_nothing_to_retry() {
+            // Only the completion of a job can report that the disk is no longer full.
+            return Some(self.start_note());
+        }
         self.next_spare_step()
+    }
+
+    /// Returns whether a retry is due, but the work that found the disk full has become
+    /// unnecessary, for example because a snapshot has replaced the log.
+    pub(super) fn has_nothing_to_retry(&self) -> bool {
+        self.no_room
+            .as_ref()
+            .is_some_and(|no_room| no_room.is_trying)
+            && self.has_spare()
+            && self.unfinished.is_none()
+            && self.maintenance.start.is_none()
+            && self.in_flight != InFlight::Checkpoint
     }
 
     /// Restricts a pending removal of old segments to those before the active segment. Removing the
