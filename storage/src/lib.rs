@@ -87,7 +87,8 @@ pub use snapshot::{
     state::{StateReader, StateSave, read_state},
 };
 pub use tools::backup::{
-    Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, state_in_snapshot,
+    Backup, BackupError, NewVoters, SnapshotContents, inspect_snapshot, protection_of_backup,
+    state_in_snapshot,
 };
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};

@@ -24,7 +24,7 @@ mod user_list;
 pub use change::Change;
 pub use connection::{ConnectionSecurity, Verdict};
 pub use guard::{Gate, Guard};
-pub use logged::backups::{SavedAccess, tables_for_backup};
+pub use logged::backups::{SavedAccess, protection_for_backup, tables_for_backup};
 pub use logged::changes::Planned;
 pub use logged::promotion::AdmittedBy;
 pub use logged::switch::Import;

@@ -18,6 +18,7 @@
 //! | 10080 | 25 | the policy (`policy.rs`), if no Voters record follows |
 //! | 10090 | 8, 2 | end offset and version of the state whose pieces follow (`machine.rs`) |
 //! | 10100 | 8, 8 | origin and id of the history, if its maker knew the id |
+//! | 10110 | 1 | in a backup, the kinds of access control that its quorum enforced |
 //!
 //! | tag of the footer | bytes | field |
 //! |---|---|---|
@@ -55,6 +56,7 @@ const POLICY_TAG: u64 = 10_080;
 
 const STATE_TAG: u64 = 10_090;
 const HISTORY_TAG: u64 = 10_100;
+const PROTECTION_TAG: u64 = 10_110;
 const INDEX_TAG: u64 = 10_000;
 const TIMES_TAG: u64 = 10_001;
 const SUMS_TAG: u64 = 10_070;
@@ -85,6 +87,8 @@ pub struct SnapshotHeader {
     pub voters: Option<LoggedVoters>,
     pub state: Option<SavedState>,
     pub history: Option<HistoryId>,
+    /// Flags for the access control of a backup's quorum, which `quorate-security` interprets.
+    pub protection: u8,
 }
 
 /// The log range that a snapshot covers.
@@ -226,6 +230,9 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
             &[origin.to_be_bytes(), id.to_be_bytes()].concat(),
         );
     }
+    if header.protection != 0 {
+        put(PROTECTION_TAG, &[header.protection]);
+    }
     let mut value = vec![0, 0];
     value.extend_from_slice(&header.last_timestamp.to_be_bytes());
     put_unsigned(&mut value, count);
@@ -330,6 +337,7 @@ impl SnapshotHeader {
                     let (origin, id) = (field.get_u64(), field.get_u64());
                     header.history = Some(HistoryId { origin, id });
                 }
+                PROTECTION_TAG => header.protection = *field.first()?,
                 POLICY_TAG => {
                     header.voters = Some(LoggedVoters::only_policy(CleanupPolicy::decode(field)?));
                 }
@@ -403,6 +411,7 @@ mod tests {
                 readable_from: Offset(9),
             }),
             cluster_id: Some("a cluster".into()),
+            protection: 8,
             producers: Some(vec![1, 2, 3]),
             earlier: vec![(Offset(5), 7), (Offset(9), 11)],
             first_tombstone: Some(Offset(11)),

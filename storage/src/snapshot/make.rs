@@ -362,6 +362,7 @@ impl SnapshotPlan {
             history: (read_history(disk, self.index.dir()).ok())
                 .map(|stored| stored.history)
                 .filter(|history| history.id != 0),
+            protection: 0,
         }
     }
 }

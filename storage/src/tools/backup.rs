@@ -117,13 +117,16 @@ impl<'a> Backup<'a> {
         let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
         (state.group_offsets, state.conditions) = (groups, conditions);
         let state = (state, None);
-        Self::begin_with(&FileDisk, path, start, cluster_id, voters, state, made_ms)
+        Self::begin_with(
+            &FileDisk, path, start, cluster_id, voters, state, 0, made_ms,
+        )
     }
 }
 
 impl<'a, D: Disk> Backup<'a, D> {
     /// Creates a backup that stores the given [`DerivedState`]. If it also holds a serialized state
-    /// machine, the caller must add those chunks before any other batch.
+    /// machine, the caller must add those chunks before any other batch. `protection` is stored as
+    /// [`SnapshotHeader::protection`].
     ///
     /// # Errors
     /// Fails if the file cannot be created.
@@ -135,6 +138,7 @@ impl<'a, D: Disk> Backup<'a, D> {
         cluster_id: &str,
         voters: LoggedVoters,
         (mut state, saved): (DerivedState, Option<SavedState>),
+        protection: u8,
         made_ms: i64,
     ) -> Result<Self, StorageError> {
         state.data_end = start;
@@ -147,6 +151,7 @@ impl<'a, D: Disk> Backup<'a, D> {
             earlier: vec![(Offset(0), made_ms)],
             voters: Some(voters),
             state: saved,
+            protection,
             producers: Some(state.snapshot_newest(start)),
             ..SnapshotHeader::default()
         };
@@ -251,6 +256,16 @@ pub fn inspect_snapshot(
 pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
     let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
     Ok(state_in(&header, end))
+}
+
+/// Returns [`SnapshotHeader::protection`] of a backup.
+///
+/// # Errors
+/// Fails if its first batch cannot be read.
+#[doc(hidden)]
+pub fn protection_of_backup(path: &Path) -> Result<u8, BackupError> {
+    let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
+    Ok(header.protection)
 }
 
 /// Returns the derived state in the header of a snapshot that ends at `end`. Kafka's files have

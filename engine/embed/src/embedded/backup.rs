@@ -48,6 +48,7 @@ fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
         LoggedVoters::default(),
         (log, Some(saved)),
         0,
+        0,
     );
     let mut backup = begun.map_err(io::Error::other)?;
     let written =

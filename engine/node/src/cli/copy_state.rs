@@ -27,6 +27,7 @@ pub(super) async fn save_state(
     file: &Path,
     cluster_id: &str,
     (voters, access): (LoggedVoters, Option<Arc<AccessTables>>),
+    protection: u8,
     meter: Meter,
 ) -> Result<(), CliError> {
     let plan = client.fetch_state(FetchStateRequest::default()).await?;
@@ -48,6 +49,7 @@ pub(super) async fn save_state(
         cluster_id,
         voters,
         states,
+        protection,
         unix_ms(),
     )?;
     backup.know_epoch(plan.epoch);

@@ -6,7 +6,7 @@
 
 use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
-use super::connect::{connect, options, run as run_on_quorum, unix_ms};
+use super::connect::{connect, options, run as run_on_quorum, security, unix_ms};
 use super::copy::{conditions, copy_log, lowest_served, policy};
 use super::copy_state::{has_machine, save_state};
 use super::error::Failure;
@@ -17,13 +17,15 @@ use quorate_format::{
     BatchHeader, CleanupPolicy, CommittedOffset, LoggedVoter, LoggedVoters, VoterListener,
 };
 use quorate_raft::{Endpoint, ErrorCode, Offset, ReplicaKey};
-use quorate_security::{SavedAccess, tables_for_backup};
+use quorate_security::{SavedAccess, protection_for_backup, tables_for_backup};
 use quorate_storage::{
-    AccessTables, Backup, DerivedState, FileDisk, GroupOffsets, ProducerLimits, SnapshotContents,
+    Backup, DerivedState, FileDisk, GroupOffsets, ProducerLimits, SnapshotContents,
     inspect_snapshot, state_in_snapshot,
 };
 use quorate_terminal::progress::Meter;
+use quorate_wire::describe_cluster::ENDPOINT_TYPE_BROKER;
 use quorate_wire::describe_quorum::{DescribeQuorumNode, DescribeQuorumResponse};
+use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -93,15 +95,27 @@ async fn write(args: &SaveArgs, file: &Path, search: Search) -> Result<bool, Cli
 /// Makes one backup attempt. Returns false, without a backup, if the cleanup policy changed during
 /// the copy.
 async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result<bool, CliError> {
-    let cluster_id = client.describe_cluster().await?.cluster_id;
+    let cluster = client.describe_cluster().await?;
     let policy = policy(client).await?;
-    let access = access(client).await?;
+    let status = access_status(client).await?;
+    let access = tables_for_backup(&status)?.map(Arc::new);
+    let has_logged_in =
+        cluster.endpoint_type == ENDPOINT_TYPE_BROKER && security().user().is_some();
+    let protection = protection_for_backup(cluster.security_files, &status, has_logged_in);
+    let cluster_id = cluster.cluster_id;
     if has_machine(client).await? {
         let voters = voters(&client.describe_quorum().await?, policy);
         let meter = Meter::new("saved", args.progress);
-        return save_state(client, file, &cluster_id, (voters, access), meter)
-            .await
-            .map(|()| true);
+        return save_state(
+            client,
+            file,
+            &cluster_id,
+            (voters, access),
+            protection,
+            meter,
+        )
+        .await
+        .map(|()| true);
     }
     // The leader knows its high watermark once it has responded to this.
     client.list_offsets(OffsetSpec::Latest).await?;
@@ -116,8 +130,16 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     (state.group_offsets, state.access) = (groups, access);
     state.conditions = conditions(client).await?;
     let (state, now_ms) = ((state, None), unix_ms());
-    let mut backup =
-        Backup::begin_with(&FileDisk, file, served, &cluster_id, voters, state, now_ms)?;
+    let mut backup = Backup::begin_with(
+        &FileDisk,
+        file,
+        served,
+        &cluster_id,
+        voters,
+        state,
+        protection,
+        now_ms,
+    )?;
     // Control records or a restore gap may follow the last record, and their offsets must not be
     // reused.
     let mut used = start;
@@ -139,8 +161,8 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
 }
 
 /// Fetches the users and ACL rules stored in the log. Without permission to read them, returns
-/// tables that are marked as withheld.
-async fn access(client: &mut Client) -> Result<Option<Arc<AccessTables>>, CliError> {
+/// a status that lacks them.
+async fn access_status(client: &mut Client) -> Result<AccessStatus, CliError> {
     let mut request = status_request();
     let mut status = client.access_status(request.clone()).await?;
     if status.is_in_log {
@@ -156,7 +178,7 @@ async fn access(client: &mut Client) -> Result<Option<Arc<AccessTables>>, CliErr
             whole => status = whole?,
         }
     }
-    Ok(tables_for_backup(&status)?.map(Arc::new))
+    Ok(status)
 }
 
 /// Fetches the committed offsets of all consumer groups. The result is empty for releases without

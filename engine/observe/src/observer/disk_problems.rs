@@ -33,9 +33,16 @@ impl DiskProblems {
         self.own = own;
         self.next_report = now.plus_ms(REPORT_EVERY_MS);
         let needed = free_space_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
-        if free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed) {
-            let text = "the log will soon have filled its disk. Free disk space, or keep fewer \
-                        records (see \"Disk space\" in docs/retention.md)";
+        let is_filling = free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed);
+        if is_filling || replica.is_disk_full() {
+            let cause = match replica.is_disk_full() {
+                true => "its disk is full, so it cannot help to commit records",
+                false => "the log will soon have filled its disk",
+            };
+            let text = format!(
+                "{cause}. Free disk space, or keep fewer records (see \"Disk space\" in \
+                 docs/retention.md)"
+            );
             let id = raft.node_id();
             let problem = Problem::new(ProblemKind::FillingDisk, id, address_of(raft, id), text);
             self.problems.report(now, problem);

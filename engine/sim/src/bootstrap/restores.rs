@@ -64,7 +64,7 @@ fn backup(rng: &mut Rng) -> Vec<u8> {
     let (disk, path) = (disk_for_backup(), Path::new(BACKUP));
     let state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
     let (voters, mut end) = (LoggedVoters::default(), Offset(0));
-    let begun = Backup::begin_with(&disk, path, end, "simulated", voters, (state, None), 0);
+    let begun = Backup::begin_with(&disk, path, end, "simulated", voters, (state, None), 0, 0);
     let (mut backup, mut batches) = (begun.expect("a new disk works"), Batches::new(rng.fork()));
     for _ in 0..rng.below(5) {
         let mut batch = batches.next(0, 0).batch.to_vec();

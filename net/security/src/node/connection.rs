@@ -241,6 +241,13 @@ impl ConnectionSecurity {
         refusals::with_error(request, 0, ErrorCode::POLICY_VIOLATION, text)
     }
 
+    /// Returns [`Guard::client_notice`](super::guard::Guard::client_notice) of the node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_notice(&self) -> Option<&'static str> {
+        self.gate()?.guard.client_notice()
+    }
+
     pub(crate) fn gate(&self) -> Option<&Gate> {
         Some(&self.known.as_ref()?.gate)
     }
@@ -301,7 +308,16 @@ impl Session {
         version: i16,
     ) -> Result<Verdict, SecurityError> {
         self.note_login(now, login);
-        self.refresh_permissions(channel, login)?;
+        self.refresh_permissions(channel, login)
+            .inspect_err(|error| {
+                if let ApiRequest::ApiVersions(request) = request
+                    && let Some(process) = request.process.first().filter(|_| !self.is_client())
+                {
+                    self.gate
+                        .guard
+                        .on_node_refused(now, process.node_id, self.host, error);
+                }
+            })?;
         if self.until.is_some_and(|until| now >= until) {
             return Err(SecurityError::new(
                 "its login has expired (connections.max.reauth.ms), and it did not log in again",

@@ -8,6 +8,13 @@ use crate::settings::DOWNGRADE_KEY;
 use quorate_storage::AccessTables;
 
 impl Guard {
+    /// Returns flags for the kinds of access control that this node enforces, for a backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn protection_flags(&self) -> i8 {
+        Protection::configured(&self.settings).flags().cast_signed()
+    }
+
     /// Checks that this node can enforce the users and ACL rules of its log, and records its
     /// protection in the data directory. Call this after recovery and before the node listens.
     ///

@@ -16,7 +16,7 @@ use super::change::Change;
 use super::logged::lists;
 use super::logged::marker::rules_at_switch;
 use super::logged::view::View;
-use super::protection::Protection;
+use super::protection::{Protection, authenticates_clients};
 use super::restored::finish_restore;
 use super::rules::Rule;
 use super::state::{KnownVoter, State, Voters, authorizer_checksum};
@@ -124,6 +124,7 @@ impl Guard {
         };
 
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
+        guard.seen().missing.admits_anyone = authenticates_clients(&guard.settings) == Some(false);
         guard.seen().missing.allows_downgrade = guard.settings.allows_downgrade();
         if let Some(dir) = &guard.data_dir {
             finish_restore(&guard.settings, dir)?;
@@ -285,6 +286,24 @@ impl Guard {
     #[doc(hidden)]
     pub fn note_node(&self, node: NodeId, principal: &Principal, host: IpAddr) {
         self.seen().nodes.insert(node, (principal.clone(), host));
+    }
+
+    /// Reports that a connection from `host` was refused, if it claimed to be from the voter
+    /// `node`.
+    pub(super) fn on_node_refused(
+        &self,
+        now: Instant,
+        node: NodeId,
+        host: IpAddr,
+        error: &SecurityError,
+    ) {
+        if node != self.settings.node_id && self.seen().voters.contains(&node) {
+            let text = format!("its connection was refused: {error}");
+            self.problems.report(
+                now,
+                Problem::new(ProblemKind::DifferentRights, node, host, text),
+            );
+        }
     }
 
     /// Records the checksums and listeners from a peer's DescribeCluster response.

@@ -9,7 +9,7 @@
 //! enforces. Older releases ignore the file.
 
 use super::rewrite::replace;
-use super::unswitched::missing::FileSet;
+use super::unswitched::missing::{FileSet, HAS_AUTHORIZER};
 use crate::SecurityError;
 use crate::settings::{DOWNGRADE_KEY, ListenerSettings, NodeSettings};
 use quorate_format::AccessTable;
@@ -19,6 +19,12 @@ use std::path::Path;
 use std::{fs, io};
 
 pub(super) const ENFORCED_NAME: &str = "quorate-enforced";
+
+// Nodes report these flags in `security_files`, and backups store them.
+const RULES: u8 = HAS_AUTHORIZER.cast_unsigned();
+const CLIENT_USERS: u8 = 1 << 4;
+const CLIENT_AUTHENTICATION: u8 = 1 << 5;
+const PEER_AUTHENTICATION: u8 = 1 << 6;
 
 /// The kinds of access control that a node enforces, or that its data needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,7 +43,7 @@ pub(super) struct Protection {
 
 impl Protection {
     /// Returns the protection that `settings` turn on.
-    fn configured(settings: &NodeSettings) -> Self {
+    pub(super) fn configured(settings: &NodeSettings) -> Self {
         let has_authentication =
             |kind| listeners(settings, kind).any(|listener| settings.authenticates(listener));
         Self {
@@ -47,6 +53,25 @@ impl Protection {
                 .any(|listener| listener.protocol.has_login()),
             client_authentication: has_authentication(ListenerKind::Client),
             peer_authentication: has_authentication(ListenerKind::Controller),
+        }
+    }
+
+    /// Encodes the protection that a restored copy of the log needs.
+    pub(super) fn flags(self) -> u8 {
+        let flag = |is_on: bool, flag| if is_on { flag } else { 0 };
+        flag(self.rules, RULES)
+            | flag(self.client_users, CLIENT_USERS)
+            | flag(self.client_authentication, CLIENT_AUTHENTICATION)
+            | flag(self.peer_authentication, PEER_AUTHENTICATION)
+    }
+
+    pub(super) fn from_flags(flags: u8) -> Self {
+        Self {
+            rules: flags & RULES != 0,
+            users: false,
+            client_users: flags & CLIENT_USERS != 0,
+            client_authentication: flags & CLIENT_AUTHENTICATION != 0,
+            peer_authentication: flags & PEER_AUTHENTICATION != 0,
         }
     }
 
@@ -153,6 +178,14 @@ fn listeners(
         .listeners
         .iter()
         .filter(move |listener| listener.kind == kind)
+}
+
+/// Returns whether the node's client listeners require a login or a certificate. Returns `None` if
+/// they differ, or if there is none.
+pub(super) fn authenticates_clients(settings: &NodeSettings) -> Option<bool> {
+    let mut each = listeners(settings, ListenerKind::Client).map(|one| settings.authenticates(one));
+    let first = each.next()?;
+    each.all(|other| other == first).then_some(first)
 }
 
 fn all_listeners_authenticate(settings: &NodeSettings) -> bool {

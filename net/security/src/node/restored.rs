@@ -10,8 +10,9 @@ use crate::settings::NodeSettings;
 use std::path::Path;
 use std::{fs, io};
 
-/// The marker file that exists between a restore and the first start. It is non-empty if the
-/// restored log came with ACL rules or requires an authorizer.
+/// The marker file that exists between a restore and the first start. It holds the flags of the
+/// backup's [`Protection`] as a decimal number, or is empty if there are none. Release 0.4.0 wrote
+/// the word `rules` instead.
 const RESTORED_NAME: &str = "quorate-restored";
 
 /// Makes a restored node refuse clients until it has an ACL file, which backups do not contain.
@@ -43,8 +44,13 @@ pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Op
 /// Fails if the directory cannot be written.
 #[doc(hidden)]
 pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
-    let text = if saved.is_guarded { "rules\n" } else { "" };
-    replace(&dir.join(RESTORED_NAME), text)
+    let mut needed = Protection::from_flags(saved.protection);
+    needed.rules |= saved.is_guarded;
+    let text = match needed.flags() {
+        0 => String::new(),
+        flags => format!("{flags}\n"),
+    };
+    replace(&dir.join(RESTORED_NAME), &text)
 }
 
 /// Records the protection that the records of a backup need. Call this before they are copied to
@@ -74,9 +80,13 @@ pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), 
         rules: true,
         ..Protection::default()
     };
-    if !fs::read(&note).is_ok_and(|text| text.is_empty()) {
-        rules.check(settings, "the quorum of the restored backup had")?;
-    }
+    let needed = match fs::read_to_string(&note).as_deref().map(str::trim) {
+        Ok("") => Protection::default(),
+        Ok("rules") => rules,
+        // An unreadable note demands every protection.
+        text => Protection::from_flags(text.unwrap_or_default().parse().unwrap_or(u8::MAX)),
+    };
+    needed.check(settings, "the quorum of the restored backup had")?;
     let file = dir.join("acls.txt");
     if file.exists() {
         rules.check(settings, &format!("{} has", file.display()))?;

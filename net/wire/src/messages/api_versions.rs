@@ -50,6 +50,7 @@ message! {
         /// - bit 1: the users file has entries
         /// - bit 2: the ACL file has entries
         /// - bit 3: an authorizer is configured
+        /// - bits 4 to 7: which listeners require a login or a certificate
         security_files: i8 [3 +] [tag 2] [ignorable];
     }
 

@@ -24,10 +24,11 @@ message! {
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// Bit flags that describe the sender's security setup, or 0 if not reported.
         ///
-        /// - bit 0: always set
+        /// - bit 0: set between nodes. Clients get only bits 3 to 6
         /// - bit 1: the users file has entries
         /// - bit 2: the ACL file has entries
         /// - bit 3: an authorizer is configured
+        /// - bits 4 to 7: which listeners require a login or a certificate
         security_files: i8 [0 +] [tag 10001] [ignorable];
         /// A checksum of the sender's authorizer settings, or 0 if not reported.
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];
@@ -57,10 +58,11 @@ message! {
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// Bit flags that describe the sender's security setup, or 0 if not reported.
         ///
-        /// - bit 0: always set
+        /// - bit 0: set between nodes. Clients get only bits 3 to 6
         /// - bit 1: the users file has entries
         /// - bit 2: the ACL file has entries
         /// - bit 3: an authorizer is configured
+        /// - bits 4 to 7: which listeners require a login or a certificate
         security_files: i8 [0 +] [tag 10001] [ignorable];
         /// A checksum of the sender's authorizer settings, or 0 if not reported.
         authorizer_checksum: i64 [0 +] [tag 10002] [ignorable];

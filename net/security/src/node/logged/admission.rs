@@ -76,6 +76,17 @@ impl Guard {
         (self.view.load().is_unsure && self.has_users_or_rules()).then_some(UNSURE)
     }
 
+    /// Returns why this node currently disconnects ordinary users. The text names no other node,
+    /// because a client gets it before it has logged in.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_notice(&self) -> Option<&'static str> {
+        self.closed_reason().map(|_| {
+            "the node has not caught up with a leader, and admits only super users until then. \
+             Check that a majority of the voters runs. The node's /readyz names the cause"
+        })
+    }
+
     pub(super) fn is_super_user(&self, principal: &Principal) -> bool {
         (self.settings.super_users.iter()).any(|user| principal.is(user))
     }

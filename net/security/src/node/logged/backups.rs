@@ -3,8 +3,11 @@
 use super::editor::Editor;
 use super::tables::{GUARDED, IN_USE, Tables, WITHHELD};
 use crate::SecurityError;
+use crate::node::protection::Protection;
 use quorate_format::AccessTable;
-use quorate_storage::{AccessTables, FileDisk, open_snapshot, state_in_snapshot};
+use quorate_storage::{
+    AccessTables, FileDisk, open_snapshot, protection_of_backup, state_in_snapshot,
+};
 use quorate_wire::describe_user_scram_credentials::AccessStatus;
 use std::fmt::Display;
 use std::path::Path;
@@ -40,6 +43,19 @@ pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, 
     Ok(Some(editor.tables))
 }
 
+/// Returns the flags with which a backup records the access control of its quorum.
+///
+/// `reported` is the leader's `security_files` in DescribeCluster. Releases before 0.5.0 report
+/// nothing there, so the leader's status and the command's own login count too.
+#[doc(hidden)]
+#[must_use]
+pub fn protection_for_backup(reported: i8, status: &AccessStatus, has_logged_in: bool) -> u8 {
+    let mut protection = Protection::from_flags(reported.cast_unsigned());
+    protection.rules |= status.has_authorizer;
+    protection.client_users |= has_logged_in;
+    protection.flags()
+}
+
 /// A summary of the users and ACL rules in a snapshot or backup.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
@@ -53,6 +69,8 @@ pub struct SavedAccess {
     /// The user names, sorted.
     pub users: Vec<String>,
     pub rules: usize,
+    /// The result of [`protection_for_backup`], or 0 for any other snapshot.
+    pub protection: u8,
 }
 
 impl SavedAccess {
@@ -68,6 +86,7 @@ impl SavedAccess {
             is_guarded: tables.has(GUARDED) || rules > 0,
             users: tables.user_names().map(str::to_owned).collect(),
             rules,
+            protection: 0,
         }
     }
 
@@ -79,7 +98,10 @@ impl SavedAccess {
         let fault = |error: &dyn Display| SecurityError::new(error.to_string());
         let info = open_snapshot(&FileDisk, path).map_err(|error| fault(&error))?;
         let state = state_in_snapshot(path, info.id.offset).map_err(|error| fault(&error))?;
-        Ok(Self::of(state.and_then(|state| state.access).as_deref()))
+        Ok(Self {
+            protection: protection_of_backup(path).map_err(|error| fault(&error))?,
+            ..Self::of(state.and_then(|state| state.access).as_deref())
+        })
     }
 
     /// Returns a message for the operator that lists the restored users and the number of rules.

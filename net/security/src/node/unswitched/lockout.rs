@@ -1,12 +1,14 @@
 //! Enforces the lockout of a node whose users or ACL file is missing. The policy is in
 //! `missing.rs`.
 
-use super::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, LockoutStatus};
+use super::missing::{AUTHENTICATES_CLIENTS, FileSet, HAS_AUTHORIZER, LOADED_NAME, LockoutStatus};
 use crate::SecurityError;
 use crate::node::guard::{Guard, Observations};
 use crate::node::principal::Principal;
+use crate::node::protection::authenticates_clients;
 use crate::node::rewrite::replace;
 use crate::node::rules::Rights;
+use crate::settings::DOWNGRADE_KEY;
 use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{Instant, NodeId};
 use std::net::IpAddr;
@@ -38,6 +40,13 @@ impl Guard {
         let (files, voter) = match self.lockout_status() {
             LockoutStatus::Open | LockoutStatus::Unsure => return None,
             LockoutStatus::Locked(files, voter) => (files, voter),
+            LockoutStatus::Unauthenticated(voter) => {
+                return Some(format!(
+                    "clients need no login and no certificate here, but they do at node {voter}. \
+                     {LOCKED}. Restart it with the security settings of its quorum, or with \
+                     {DOWNGRADE_KEY}=true"
+                ));
+            }
             LockoutStatus::Unguarded(voter) => {
                 return Some(format!(
                     "authorizer.class.name is missing, and node {voter} has it. {LOCKED}. \
@@ -76,13 +85,16 @@ impl Guard {
         self.seen().missing.loaded
     }
 
-    /// Returns the flags that tell peers which security files have entries and whether an
-    /// authorizer is configured.
+    /// Returns the flags that tell peers which security files have entries and which access
+    /// control is configured.
     #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
-        let has_authorizer = self.settings.rules_file.is_some();
+        let authentication = match authenticates_clients(&self.settings) {
+            Some(true) => AUTHENTICATES_CLIENTS,
+            _ => 0,
+        };
         let filled = Some(self.state().filled()).filter(|_| !self.is_switched());
-        filled.unwrap_or_default().to_wire() | if has_authorizer { HAS_AUTHORIZER } else { 0 }
+        filled.unwrap_or_default().to_wire() | self.protection_flags() | authentication
     }
 
     /// Fails while this node lacks the users, ACL rules or authorizer that other voters have.
@@ -100,9 +112,9 @@ impl Guard {
     fn check_lockout(&self) -> Result<(), SecurityError> {
         let text = match self.lockout_status() {
             LockoutStatus::Open => return Ok(()),
-            LockoutStatus::Locked(..) | LockoutStatus::Unguarded(_) => {
-                self.lock_reason().unwrap_or_default()
-            }
+            LockoutStatus::Locked(..)
+            | LockoutStatus::Unguarded(_)
+            | LockoutStatus::Unauthenticated(_) => self.lock_reason().unwrap_or_default(),
             LockoutStatus::Unsure => format!(
                 "this node lacks {}, and does not know yet what the other voters have. Try again \
                  when the quorum has a leader",
@@ -152,6 +164,8 @@ impl Guard {
         let mut seen = self.seen();
         seen.missing.on_report(now, node, files);
         seen.missing.on_authorizer(node, bits & HAS_AUTHORIZER != 0);
+        seen.missing
+            .on_authentication(node, bits & AUTHENTICATES_CLIENTS != 0);
         self.review(&mut seen);
     }
 
@@ -243,7 +257,9 @@ impl Guard {
         let lockout_status = seen.missing.lockout_status(&seen.voters);
         let is_locked = matches!(
             lockout_status,
-            LockoutStatus::Locked(..) | LockoutStatus::Unguarded(_)
+            LockoutStatus::Locked(..)
+                | LockoutStatus::Unguarded(_)
+                | LockoutStatus::Unauthenticated(_)
         ) || (seen.missing).is_less_guarded(self.settings.node_id, &seen.voters);
         self.is_locked.store(is_locked, Ordering::Release);
         if std::mem::replace(&mut seen.lockout_status, lockout_status) != lockout_status {

@@ -8,6 +8,9 @@
 //! A node without an authorizer is also locked if a voter has one when it starts. Two exceptions
 //! let a running quorum enable or disable ACLs: a node that had already reached the quorum, and one
 //! that has had rules itself. Such nodes merely do not lead while most voters have an authorizer.
+//!
+//! In the same way, a node that authenticates no client is locked if a voter authenticates all of
+//! its clients when the node starts.
 
 use quorate_raft::{Instant, NodeId};
 use std::collections::BTreeMap;
@@ -28,6 +31,9 @@ const REPORTS_MAX: usize = 256;
 
 /// The flag, combined with [`FileSet::to_wire`], that says a node has an authorizer.
 pub(in crate::node) const HAS_AUTHORIZER: i8 = 1 << 3;
+
+/// The flag that says that every client listener of a node requires a login or a certificate.
+pub(in crate::node) const AUTHENTICATES_CLIENTS: i8 = 1 << 7;
 
 /// A subset of the two security files: the users file and the ACL file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,6 +116,9 @@ pub(in crate::node) enum LockoutStatus {
     /// The node refuses clients because it has no authorizer, while the voter with the given ID has
     /// one.
     Unguarded(NodeId),
+    /// The node refuses clients because it would admit anyone, while the voter with the given ID
+    /// authenticates all of its clients.
+    Unauthenticated(NodeId),
 }
 
 /// What a node knows about its own and its peers' security files. It decides whether the node must
@@ -129,6 +138,10 @@ pub(in crate::node) struct Missing {
     pub(in crate::node) allows_downgrade: bool,
     /// The nodes with an authorizer, and whether they had it when this node started.
     authorizers: BTreeMap<NodeId, bool>,
+    /// Whether this node has client listeners, and none of them requires authentication.
+    pub(in crate::node) admits_anyone: bool,
+    /// The nodes that authenticate all clients, and whether they did when this node started.
+    authenticators: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
     /// Whether this node has been the leader at any time since it started.
     has_led: bool,
@@ -136,6 +149,16 @@ pub(in crate::node) struct Missing {
     /// has.
     has_met_quorum: bool,
     now: Instant,
+}
+
+/// Keeps `node` in `nodes` while it has a setting, together with whether it was first reported
+/// during this node's start.
+fn track(nodes: &mut BTreeMap<NodeId, bool>, node: NodeId, has_setting: bool, is_at_start: bool) {
+    if !has_setting {
+        nodes.remove(&node);
+    } else if nodes.len() < REPORTS_MAX {
+        nodes.entry(node).or_insert(is_at_start);
+    }
 }
 
 impl Missing {
@@ -151,11 +174,12 @@ impl Missing {
 
     /// Records whether a peer has an authorizer.
     pub(in crate::node) fn on_authorizer(&mut self, node: NodeId, has_one: bool) {
-        if !has_one {
-            self.authorizers.remove(&node);
-        } else if self.authorizers.len() < REPORTS_MAX {
-            self.authorizers.entry(node).or_insert(!self.has_met_quorum);
-        }
+        track(&mut self.authorizers, node, has_one, !self.has_met_quorum);
+    }
+
+    /// Records whether a peer authenticates all of its clients.
+    pub(in crate::node) fn on_authentication(&mut self, node: NodeId, is_on: bool) {
+        track(&mut self.authenticators, node, is_on, !self.has_met_quorum);
     }
 
     /// Returns whether the leader has an authorizer and this node does not. The leader is used for
@@ -186,12 +210,23 @@ impl Missing {
 
     pub(in crate::node) fn lockout_status(&self, voters: &[NodeId]) -> LockoutStatus {
         let counts = |node: &NodeId| voters.contains(node) || self.leader == Some(*node);
-        let at_start = self.authorizers.iter().filter(|(_, had_it)| **had_it);
-        let guarded = at_start.map(|(node, _)| *node).find(counts);
-        if let Some(voter) = guarded
-            .filter(|_| self.lacks_authorizer && !self.loaded.rules && !self.allows_downgrade)
+        let voter_at_start = |nodes: &BTreeMap<NodeId, bool>| {
+            let at_start = nodes.iter().filter(|(_, had_it)| **had_it);
+            at_start
+                .map(|(node, _)| *node)
+                .find(counts)
+                .filter(|_| !self.allows_downgrade)
+        };
+        if self.lacks_authorizer
+            && !self.loaded.rules
+            && let Some(voter) = voter_at_start(&self.authorizers)
         {
             return LockoutStatus::Unguarded(voter);
+        }
+        if self.admits_anyone
+            && let Some(voter) = voter_at_start(&self.authenticators)
+        {
+            return LockoutStatus::Unauthenticated(voter);
         }
         for (node, (files, since)) in &self.reports {
             let lacking = self.absent.and(*files);
