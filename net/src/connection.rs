@@ -113,6 +113,13 @@ impl LastRequest {
     }
 }
 
+impl Inbound {
+    /// Returns whether the request has the client id of the `quorate` command.
+    pub(crate) fn is_from_command(&self) -> bool {
+        self.header.client_id.as_deref() == Some(software::COMMAND_ID)
+    }
+}
+
 impl Default for Inbound {
     /// Returns a placeholder to decode requests into.
     fn default() -> Self {

@@ -20,6 +20,7 @@ pub mod descriptors;
 mod one_client;
 mod open;
 mod origin;
+mod overflow;
 mod pauses;
 mod pressure;
 mod responses;
@@ -30,7 +31,7 @@ mod waits;
 mod warnings;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
-use open::{Editor, Entry, Open};
+use open::{Admission, Editor, Entry, Open};
 pub use origin::{ConnectionId, Origin};
 
 use crate::{Connection, ConnectionError, LastRequest, Limits};
@@ -64,8 +65,8 @@ const EXHAUSTED_RETRY_MS: u64 = 20;
 /// The resource limits of a connection set.
 #[derive(Clone, Debug)]
 pub struct SetLimits {
-    /// The limit on open connections, shared with other event loops. Excess connections are closed
-    /// immediately.
+    /// The limit on open connections, shared with other event loops. Excess connections are closed,
+    /// except for a few of the `quorate` command.
     pub connections: Arc<ConnectionCount>,
     /// The shared memory budget for partially received and unanswered requests. The first
     /// [`SHARE_BYTES`] of each connection do not count against it.
@@ -271,6 +272,7 @@ impl ConnectionSet {
             self.next_sweep = now.plus_ms(SWEEP_MS);
             self.close_idle(now);
             self.close_late(now);
+            self.close_overflow(now);
             self.shed_stalled(now);
             self.review(now);
         }
@@ -302,11 +304,11 @@ impl ConnectionSet {
     #[cold]
     #[inline(never)]
     fn on_accepted(&mut self, now: Instant, listener: usize, socket: OwnedFd) {
-        if !self.limits.connections.try_enter() {
+        let Some(admission) = self.admit() else {
             self.stats.refused += 1;
             self.warnings.refused(now, &socket, self.open);
             return;
-        }
+        };
         // Responses are small and latency-sensitive, so disable Nagle's algorithm.
         let _ = rustix::net::sockopt::set_tcp_nodelay(&socket, true);
         let index = self.free.pop().unwrap_or_else(|| {
@@ -323,7 +325,7 @@ impl ConnectionSet {
             Some(Ok((security, login))) => (security, login, None),
             Some(Err(error)) => (ConnectionSecurity::default(), None, Some(error)),
         };
-        let open = Open::new(socket, security, protocol.with_login(login), now);
+        let open = Open::new(socket, admission, security, protocol.with_login(login), now);
         self.slots[index as usize].open = Some(open);
         self.mark_dirty(index);
         if let Some(error) = fault {
@@ -373,6 +375,14 @@ impl ConnectionSet {
             match open.protocol.read_request(last) {
                 Ok(true) => {
                     let inbound = &mut last.inbound;
+                    if open.admission == Admission::Unidentified {
+                        if !inbound.is_from_command() {
+                            self.turn_away(index, Some(inbound));
+                            *last = LastRequest::default();
+                            continue;
+                        }
+                        open.admission = Admission::Command;
+                    }
                     open.frame_ns = 0;
                     let (login, version) = (open.protocol.login(), inbound.header.api_version);
                     match open
@@ -401,6 +411,11 @@ impl ConnectionSet {
                             last.template.clear();
                         }
                         Verdict::HangUp(error) => {
+                            if self.kind == ListenerKind::Client
+                                && let Some(notice) = open.security.client_notice()
+                            {
+                                open.announce_close(inbound, notice);
+                            }
                             *last = LastRequest::default();
                             match error {
                                 Some(error) => self.refuse(index, &error),
@@ -586,14 +601,19 @@ impl ConnectionSet {
         if open.receiving || open.sending {
             return;
         }
-        let counted = open.counted;
+        let (counted, admission) = (open.counted, open.admission);
         if open.is_starved {
             self.unstarve(index);
         }
         self.request_bytes -= counted.requests;
         self.limits.requests.change(counted.request_excess(), 0);
         self.limits.answers.sub(counted.answers);
-        self.limits.connections.leave();
+        match admission {
+            Admission::WithinLimit => self.limits.connections.leave(),
+            Admission::Unidentified | Admission::Command => {
+                self.limits.connections.leave_overflow()
+            }
+        }
         let entry = &mut self.slots[index as usize];
         entry.open = None;
         entry.generation = entry.generation.wrapping_add(1);

@@ -504,9 +504,11 @@ keys! {
     FRAME_BYTES_MAX = "quorate.frame.max.bytes", bytes(65536, 128 * MIB), Value("9437184"),
         "The largest request. The default fits the largest batch, 8 MiB. A larger Produce \
          gets MESSAGE_TOO_LARGE. Above 100 MiB, the node closes the connection.";
-    CONNECTIONS_MAX = "quorate.connections.max", count(1, 1_000_000), Value("4000"),
-        "The number of client connections at a time. The node closes further ones. If the limit \
-         of open files is too low for this number, the node logs a warning and serves fewer.";
+    CONNECTIONS_MAX = "quorate.connections.max", count(1, 1_000_000),
+        Derived("from 4000 to 65536, depending on the limit of open files"),
+        "The number of client connections at a time. The node closes further ones, except for up \
+         to 32 of the `quorate` command. If the limit of open files is too low for this number, \
+         the node logs a warning and serves fewer.";
     IN_FLIGHT_BYTES_MAX = "quorate.in.flight.max.bytes",
         bytes(65536, 64 * 1024 * MIB),
         Value("67108864"),

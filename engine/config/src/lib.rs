@@ -49,6 +49,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use values::Values;
 
+/// The lowest default of `quorate.connections.max`.
+const DEFAULT_CONNECTIONS_MIN: usize = 4000;
+
 /// The validated configuration of a node.
 ///
 /// Times are in milliseconds and sizes in bytes. See docs/configuration.md for the default and
@@ -162,7 +165,8 @@ pub struct ServerConfig {
     pub frame_bytes_max: usize,
     /// All settings in the form that DescribeConfigs reports.
     pub described: Vec<DescribedConfig>,
-    /// The maximum number of client connections (`quorate.connections.max`).
+    /// The maximum number of client connections (`quorate.connections.max`). If the key is not set,
+    /// a node allows more where its limit of open files permits.
     pub connections_max: usize,
     /// The memory limit for in-flight client requests (`quorate.in.flight.max.bytes`). Never below
     /// `frame_bytes_max`.
@@ -261,6 +265,14 @@ impl ServerConfig {
     pub fn sets_segment_bytes(&self) -> bool {
         let keys = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
         (keys.iter()).any(|key| described::given(&self.described, key).is_some())
+    }
+
+    /// Returns whether the limit of client connections was configured explicitly.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sets_connections_max(&self) -> bool {
+        self.connections_max != DEFAULT_CONNECTIONS_MIN
+            || described::given(&self.described, &keys::CONNECTIONS_MAX).is_some()
     }
 
     /// Returns whether the admin listener was configured explicitly.
@@ -419,7 +431,9 @@ impl ServerConfig {
             client_loops: faults.take(values.required_int(&keys::CLIENT_LOOPS)),
             frame_bytes_max: faults.take(values.required_int(&keys::FRAME_BYTES_MAX)),
             described: described::describe(&values),
-            connections_max: faults.take(values.required_int(&keys::CONNECTIONS_MAX)),
+            connections_max: faults
+                .take(values.int(&keys::CONNECTIONS_MAX))
+                .unwrap_or(DEFAULT_CONNECTIONS_MIN),
             in_flight_bytes_max: faults.take(values.required_int(&keys::IN_FLIGHT_BYTES_MAX)),
             answers_bytes_max: faults.take(values.required_int(&keys::ANSWERS_BYTES_MAX)),
             connection_idle_ms: faults.take(values.required_int(&keys::CONNECTION_IDLE)),

@@ -334,6 +334,14 @@ impl Raft {
         }
     }
 
+    /// Returns the highest offset known to be committed, which a new leader keeps from before its
+    /// election.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed_offset(&self) -> Option<Offset> {
+        self.committed
+    }
+
     /// Returns the offset below which all records are known to be committed.
     ///
     /// Returns `None` until a leader has reported it or, on a leader, until a record of its own

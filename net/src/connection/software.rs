@@ -9,7 +9,7 @@ const OLDER_RELEASES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
 
 /// The client ID of the `quorate` CLI, which distinguishes it from other users of the client
 /// library.
-const COMMAND_ID: &str = "quorate";
+pub(super) const COMMAND_ID: &str = "quorate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Software {

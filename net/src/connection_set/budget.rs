@@ -6,10 +6,14 @@ use quorate_wire::ApiResponse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// The number of client connections that may be open above the limit (`overflow.rs`).
+const OVERFLOW_MAX: usize = 32;
+
 /// A bounded count of open connections, shared by event loops.
 #[derive(Debug)]
 pub struct ConnectionCount {
     open: AtomicUsize,
+    overflow: AtomicUsize,
     max: usize,
 }
 
@@ -17,23 +21,42 @@ impl ConnectionCount {
     /// Creates a counter that admits up to `max` connections.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
-        let open = AtomicUsize::new(0);
-        Arc::new(Self { open, max })
+        let (open, overflow) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        Arc::new(Self {
+            open,
+            overflow,
+            max,
+        })
     }
 
     /// Counts a new connection, or returns `false` if the limit is reached.
     pub(super) fn try_enter(&self) -> bool {
-        let entered = self
-            .open
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |open| {
-                (open < self.max).then_some(open + 1)
-            });
-        entered.is_ok()
+        try_increment(&self.open, self.max)
     }
 
     pub(super) fn leave(&self) {
         self.open.fetch_sub(1, Ordering::Relaxed);
     }
+
+    /// Counts a connection above the limit, or returns `false` if there are too many of those.
+    pub(super) fn try_enter_overflow(&self) -> bool {
+        try_increment(&self.overflow, OVERFLOW_MAX)
+    }
+
+    pub(super) fn leave_overflow(&self) {
+        self.overflow.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_overflow_crowded(&self) -> bool {
+        self.overflow.load(Ordering::Relaxed) >= OVERFLOW_MAX
+    }
+}
+
+fn try_increment(count: &AtomicUsize, max: usize) -> bool {
+    let next = |count| (count < max).then_some(count + 1);
+    count
+        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
+        .is_ok()
 }
 
 /// A memory budget for buffered requests, shared by all event loops. Each connection also has a

@@ -2,11 +2,14 @@
 //! peers need.
 
 /// The file descriptors reserved for the log, rings, peer links, admin listener and standard
-/// streams. A node uses about 30, and a rejected connection briefly needs one.
+/// streams. A node uses about 30, and connections above the limit take up to 32 (`overflow.rs`).
 const OWN: usize = 96;
 
 /// The maximum number of connections to controller listeners, from peers, observers and tools.
 const CONTROLLERS_MAX: usize = 1024;
+
+/// The highest default limit of client connections, which bounds their memory.
+const DEFAULT_CLIENTS_MAX: usize = 65_536;
 
 /// How many connections each kind of listener may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +38,14 @@ impl ConnectionShares {
         shares
     }
 
+    /// Like [`Self::within`], but gives clients more connections if there are descriptors for them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at_least(descriptors: usize, clients_wanted: usize) -> Self {
+        let possible = Self::of(descriptors, DEFAULT_CLIENTS_MAX).clients;
+        Self::within(descriptors, clients_wanted.max(possible))
+    }
+
     /// Divides the unreserved file descriptors between controller and client connections.
     /// Controllers get up to a quarter, and clients get the rest, up to `clients_wanted`. Each side
     /// gets at least one.
@@ -54,6 +65,16 @@ impl ConnectionShares {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn default_limit_rises_with_the_descriptors() {
+        let clients = |descriptors| ConnectionShares::at_least(descriptors, 4000).clients;
+        assert_eq!(clients(1024), ConnectionShares::within(1024, 4000).clients);
+        assert_eq!(
+            [5120, 20_000, usize::MAX].map(clients),
+            [4000, 18_880, 65_536]
+        );
+    }
 
     #[test]
     fn shares_leave_the_node_its_own() {

@@ -25,7 +25,18 @@ pub(super) struct Entry {
     pub(super) open: Option<Open>,
 }
 
+/// How a connection relates to the connection limit (`overflow.rs`).
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Admission {
+    WithinLimit,
+    /// The connection is above the limit, and has not sent its first request yet.
+    Unidentified,
+    /// The connection is above the limit, and belongs to the `quorate` command.
+    Command,
+}
+
 pub(super) struct Open {
+    pub(super) admission: Admission,
     pub(super) socket: Arc<OwnedFd>,
     /// The connection's principal, permissions and TLS state.
     pub(super) security: ConnectionSecurity,
@@ -93,11 +104,13 @@ impl Account {
 impl Open {
     pub(super) fn new(
         socket: OwnedFd,
+        admission: Admission,
         security: ConnectionSecurity,
         protocol: Connection,
         now: Instant,
     ) -> Self {
         Self {
+            admission,
             socket: Arc::new(socket),
             security,
             protocol,

@@ -195,6 +195,15 @@ impl ConnectionSet {
 }
 
 impl Open {
+    /// Tries to send the pending output of a connection that is being refused.
+    pub(super) fn send_last_output(&mut self) {
+        if let Some(last) = self.security.channel.take_output(&mut self.protocol) {
+            // It is short, and the kernel has room for it: nothing large was sent before.
+            let flags = rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL;
+            let _ = rustix::net::send(&self.socket, &last, flags);
+        }
+    }
+
     /// Starts a send if there is output, and returns its size.
     fn send(&mut self, ring: &mut Ring, user: u64) -> Option<usize> {
         if !self.security.channel.is_encrypted() {

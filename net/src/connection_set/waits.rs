@@ -122,11 +122,7 @@ impl ConnectionSet {
         };
         self.stats.broken += 1;
         self.warnings.refused_entry(self.now, &*open.socket, error);
-        if let Some(last) = open.security.channel.take_output(&mut open.protocol) {
-            // It is short, and the kernel has room for it: nothing large was sent before.
-            let flags = rustix::net::SendFlags::DONTWAIT | rustix::net::SendFlags::NOSIGNAL;
-            let _ = rustix::net::send(&open.socket, &last, flags);
-        }
+        open.send_last_output();
         self.close(index);
     }
 

@@ -13,6 +13,8 @@ mod api_key;
 pub mod apis;
 mod codec;
 pub mod frame;
+#[doc(hidden)]
+pub mod hints;
 mod messages;
 pub mod right;
 #[doc(hidden)]

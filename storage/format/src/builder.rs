@@ -1,8 +1,8 @@
 //! Builds uncompressed Kafka record batches.
 
-use crate::batch::{BATCH_HEADER_BYTES, stamp};
+use crate::batch::{BATCH_HEADER_BYTES, BatchHeader, stamp};
 use crate::crc::crc32c;
-use crate::varint::{put_signed, put_unsigned, signed_bytes};
+use crate::varint::{put_signed, put_unsigned, signed_bytes, take_i32, take_i64};
 use quorate_raft::{Epoch, Offset};
 
 /// A record header: a key and an optional value.
@@ -90,12 +90,7 @@ impl BatchBuilder {
     /// # Panics
     /// Panics if the batch has 2^31 - 1 records, or a length exceeds 2^31 - 1.
     pub fn push(&mut self, record: NewRecord<'_>) {
-        if self.count == 0 {
-            self.base_timestamp = record.timestamp;
-            self.max_timestamp = record.timestamp;
-        }
-        self.max_timestamp = self.max_timestamp.max(record.timestamp);
-        let time = record.timestamp.wrapping_sub(self.base_timestamp);
+        let time = self.timestamp_delta(record.timestamp);
         let header_bytes = |(key, value): &Header<'_>| {
             nullable_bytes(Some(key.as_bytes())) + nullable_bytes(*value)
         };
@@ -123,6 +118,50 @@ impl BatchBuilder {
         }
         assert_eq!(out.len(), end, "the computed length of a record");
         self.count = self.count.checked_add(1).expect("records of one batch");
+    }
+
+    /// Adds all records of another batch, and keeps their timestamps.
+    ///
+    /// # Panics
+    /// Panics unless `batch` is uncompressed and has passed
+    /// [`check_produced`](crate::check_produced).
+    #[doc(hidden)]
+    pub fn push_batch(&mut self, batch: &[u8]) {
+        let header = BatchHeader::parse(batch).expect("a checked batch");
+        let mut rest = &batch[BATCH_HEADER_BYTES..];
+        for _ in 0..header.count {
+            self.copy_record(header.base_timestamp, &mut rest)
+                .expect("a checked record");
+        }
+    }
+
+    /// Moves the first record of `rest` into this batch, with new timestamp and offset deltas.
+    fn copy_record(&mut self, base_timestamp: i64, rest: &mut &[u8]) -> Option<()> {
+        let length = usize::try_from(take_i32(rest)?).ok()?;
+        let (attributes, mut fields) = rest.split_off(..length)?.split_first()?;
+        let time = self.timestamp_delta(base_timestamp.wrapping_add(take_i64(&mut fields)?));
+        take_i32(&mut fields)?;
+        let (out, index) = (&mut self.bytes, self.count.into());
+        put_length(
+            out,
+            1 + signed_bytes(time) + signed_bytes(index) + fields.len(),
+        );
+        out.push(*attributes);
+        put_signed(out, time);
+        put_signed(out, index);
+        out.extend_from_slice(fields);
+        self.count = self.count.checked_add(1)?;
+        Some(())
+    }
+
+    /// Accounts for the timestamp of the next record, and returns its distance from the first.
+    fn timestamp_delta(&mut self, timestamp: i64) -> i64 {
+        if self.count == 0 {
+            self.base_timestamp = timestamp;
+            self.max_timestamp = timestamp;
+        }
+        self.max_timestamp = self.max_timestamp.max(timestamp);
+        timestamp.wrapping_sub(self.base_timestamp)
     }
 
     /// Returns the number of records added.

@@ -86,8 +86,8 @@ pub use metadata_record::{MetadataRecord, decode_metadata_record};
 pub use partition_metadata::{decode_partition_metadata, encode_partition_metadata};
 pub use policy::{Cleanup, CleanupPolicy, POLICY_SETTINGS, PolicyError};
 pub use produced::{
-    BatchInfo, check_produced, inspect_produced, inspect_proposed, mark_proposed,
-    with_max_timestamp, with_producer,
+    BatchInfo, check_produced, floor_of, inspect_produced, inspect_proposed, mark_proposed,
+    set_floor, with_max_timestamp, with_producer,
 };
 pub use quorum_state_file::{
     decode_quorum_state, decode_quorum_state_voters, encode_quorum_state_v0,

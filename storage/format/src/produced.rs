@@ -2,11 +2,15 @@
 //! valid CRC would be committed and then block every consumer.
 
 use crate::batch::{
-    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE,
+    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, Codec, TIMESTAMP_TYPE, stamp,
 };
 use crate::compressed::Decompressor;
 use crate::crc::crc32c;
 use crate::record_check::{RecordsFault, check_records};
+use quorate_raft::{Epoch, Offset};
+
+/// The leader epoch of a produced batch whose base offset is a floor. Kafka's clients send -1 or 0.
+const HAS_FLOOR: Epoch = Epoch(-10_000);
 
 /// The metadata of a validated producer batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +83,27 @@ pub fn with_producer(batch: &[u8], id: i64, epoch: i16, sequence: i32) -> Vec<u8
     let mut copy = batch.to_vec();
     set_producer(&mut copy, id, epoch, sequence);
     copy
+}
+
+/// Sets or clears the floor of a produced batch.
+///
+/// A floor is an offset that was committed before the batch was first sent, so no copy of the batch
+/// can be stored below it. A leader that remembers every producer from there on knows whether the
+/// batch is a duplicate. The floor travels in two header fields that the checksum does not cover
+/// and the leader overwrites, so it never reaches the log.
+#[doc(hidden)]
+pub fn set_floor(batch: &mut [u8], floor: Option<Offset>) {
+    match floor {
+        Some(floor) => stamp(batch, floor, HAS_FLOOR),
+        None => stamp(batch, Offset(0), Epoch(-1)),
+    }
+}
+
+/// Returns the floor that [`set_floor`] has given a produced batch.
+#[doc(hidden)]
+#[must_use]
+pub fn floor_of(header: &BatchHeader) -> Option<Offset> {
+    (header.epoch == HAS_FLOOR).then_some(header.base_offset)
 }
 
 fn set_producer(batch: &mut [u8], id: i64, epoch: i16, sequence: i32) {
@@ -164,7 +189,7 @@ fn check_fields(header: &BatchHeader) -> Result<(), BatchError> {
         return Err(BatchError::UnknownCodec(number));
     }
     // Kafka's LogValidator.validateBatch asks for 0.
-    if header.base_offset.0 != 0 {
+    if header.base_offset.0 != 0 && floor_of(header).is_none() {
         return refuse("base offset", header.base_offset.0);
     }
     if header.count < 1 {

@@ -299,7 +299,9 @@ pub struct Producers {
     by_id: HashMap<i64, u32>,
     oldest: u32,
     newest: u32,
-    has_forgotten: bool,
+    /// An exclusive upper bound on the base offsets of evicted producers' batches, or 0 if none was
+    /// evicted. Files store only whether it is 0, so it may be higher after a restart.
+    forgotten_below: Offset,
 }
 
 impl Producers {
@@ -321,7 +323,7 @@ impl Producers {
             by_id: HashMap::new(),
             oldest: NIL,
             newest: NIL,
-            has_forgotten: log_start > Offset(0),
+            forgotten_below: log_start,
         }
     }
 
@@ -339,6 +341,16 @@ impl Producers {
     #[must_use]
     pub fn knows(&self, producer_id: i64) -> bool {
         self.by_id.contains_key(&producer_id)
+    }
+
+    /// Returns whether every producer with a batch at or after `offset` is still tracked.
+    #[must_use]
+    pub fn remembers_from(&self, offset: Offset) -> bool {
+        self.forgotten_below <= offset
+    }
+
+    fn has_forgotten(&self) -> bool {
+        !self.remembers_from(Offset(0))
     }
 
     /// Returns the base offset of a producer's last batch.
@@ -360,7 +372,7 @@ impl Producers {
         self.expire(now);
         match self.by_id.get(&batch.producer_id) {
             Some(&index) => self.slots[index as usize].producer.check(batch),
-            None if self.has_forgotten => Ok(SequenceCheck::Next),
+            None if self.has_forgotten() => Ok(SequenceCheck::Next),
             None => must_begin(batch),
         }
     }
@@ -401,7 +413,7 @@ impl Producers {
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         self.count() == other.count()
-            && self.has_forgotten == other.has_forgotten
+            && self.has_forgotten() == other.has_forgotten()
             && self.iter().eq(other.iter())
     }
 
@@ -442,7 +454,7 @@ impl Producers {
         self.unlink(index);
         let gone = self.slots.swap_remove(index as usize);
         self.by_id.remove(&gone.producer.id);
-        self.has_forgotten = true;
+        self.forgotten_below = self.forgotten_below.max(gone.producer.last_base() + 1);
         // The last slot has moved into the gap.
         let Some(moved) = self.slots.get(index as usize) else {
             return;

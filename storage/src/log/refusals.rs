@@ -26,6 +26,12 @@ impl Refusals {
         Some((*offset, *self.by_offset.get(offset)?))
     }
 
+    /// Returns whether no rejection at or after `offset` was evicted.
+    #[must_use]
+    pub fn remembers_from(&self, offset: Offset) -> bool {
+        self.count() < PRODUCERS_MAX || self.by_offset.keys().next() <= Some(&offset)
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.by_offset.len()
     }

@@ -491,8 +491,11 @@ impl Node {
             ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
         client_service.follow_access(now, &mut replica);
         let client_stop = Arc::new(AtomicBool::new(false));
-        let shares =
-            ConnectionShares::within(process.open_files_max(), self.config.connections_max);
+        let (files, wanted) = (process.open_files_max(), self.config.connections_max);
+        let shares = match self.config.sets_connections_max() {
+            true => ConnectionShares::within(files, wanted),
+            false => ConnectionShares::at_least(files, wanted),
+        };
         let limits = self.limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
         let lanes = self.start_client_loops(&placement, clock, &ring, &client_stop, &limits)?;
         let clients = lanes

@@ -16,6 +16,7 @@ use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::SequenceError;
 use quorate_storage::tail::NewBatch;
 use quorate_wire::ApiKey;
+use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use quorate_wire::produce::RecordError;
 
 /// The first Produce version that allows zstd (KIP-110, `ProduceRequest.validateRecords`).
@@ -221,6 +222,16 @@ impl Admission {
                 });
             }
         };
+        if batch
+            .floor
+            .is_some_and(|floor| cx.replica.may_have_forgotten(&batch.numbers, floor))
+        {
+            return Err(Refusal::new(
+                UNKNOWN_PRODUCER_ID,
+                "the log may have forgotten this producer, so it cannot recognize a retry. If this \
+                 happens often, raise producer.ids.max",
+            ));
+        }
         match checked.and_then(|found| append(cx.replica, found)) {
             Ok(produced) => {
                 self.refused.on_appended(&batch);

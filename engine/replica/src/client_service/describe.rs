@@ -31,6 +31,7 @@ use quorate_wire::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, DescribedPartition,
     DescribedTopic,
 };
+use quorate_wire::hints::ClientHints;
 use quorate_wire::metadata::{
     MetadataBroker, MetadataPartition, MetadataRequest, MetadataResponse, MetadataTopic,
     MetadataTopicRequest,
@@ -75,6 +76,17 @@ impl Broker {
                 max_version_level: 1,
                 min_version_level: 1,
             }];
+        }
+        if kind == ListenerKind::Client && ClientHints::are_understood_by(request) {
+            let may_describe = !requester.origin.slot.access().hides_topics;
+            let committed = replica.raft().committed_offset().filter(|_| may_describe);
+            let notice = self.options.guard.as_deref().and_then(Guard::client_notice);
+            let hints = ClientHints {
+                may_merge: replica.key_rules().admits.is_none(),
+                committed: Some(committed.unwrap_or_default()),
+                notice: notice.map(str::to_owned),
+            };
+            hints.add_to(&mut response);
         }
         let expected = request.cluster_id.as_ref();
         let is_other = expected.is_some_and(|id| {
@@ -429,7 +441,14 @@ impl Broker {
         DescribeClusterResponse {
             security_checksum: guard.map_or(0, Guard::checksum),
             authorizer_checksum: guard.map_or(0, |guard| guard.authorizer_checksum),
-            security_files: guard.map_or(0, Guard::reported_files),
+            security_files: match guard {
+                Some(guard) => guard.reported_files(),
+                None => self
+                    .options
+                    .guard
+                    .as_deref()
+                    .map_or(0, Guard::protection_flags),
+            },
             node_id: self.identity.node_id,
             observers_known_in_ms: replica.raft().observers_known_in_ms(now.instant) as i64,
             history_id: replica.raft().history().id as i64,

@@ -19,8 +19,8 @@ mod recent;
 mod refused;
 
 pub(super) use open::OpenBatches;
-use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
-use quorate_raft::ErrorCode;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader, floor_of};
+use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::ProducerBatch;
 pub(super) use refused::{RefusedBatches, SequenceDecision};
 
@@ -32,6 +32,8 @@ const LENGTH_AT: std::ops::Range<usize> = 8..12;
 pub(super) struct BatchIdentity {
     pub(super) numbers: ProducerBatch,
     crc: u32,
+    /// The offset below which the log has no copy of the batch. Only Quorate's client sends it.
+    pub(super) floor: Option<Offset>,
 }
 
 impl BatchIdentity {
@@ -45,6 +47,7 @@ impl BatchIdentity {
         Some(Self {
             numbers: ProducerBatch::of(&header)?,
             crc: header.crc,
+            floor: floor_of(&header),
         })
     }
 

@@ -6,6 +6,7 @@
 use super::final_errors::{is_acknowledgement, is_retriable};
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
+use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use quorate_wire::produce::ProducePartitionResponse;
 
 /// Returns `error`, or a substitute if `version` of `api` predates that error code.
@@ -23,9 +24,6 @@ pub(super) fn known_error(api: ApiKey, version: i16, error: ErrorCode) -> ErrorC
     };
     if version < since { before } else { error }
 }
-
-/// Kafka's UNKNOWN_PRODUCER_ID.
-const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
 
 /// Rewrites the error for a batch of `count` records from an idempotent kafka-python producer.
 ///

@@ -10,6 +10,7 @@ use crate::replica::{Produced, Replica};
 use crate::work::batch_check::ValidationResults;
 use crate::work::response::{Answer, Reply};
 use quorate_raft::{ErrorCode, Instant, Offset, Raft, Round};
+use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
@@ -347,6 +348,9 @@ fn partition_response(
             response.log_start_offset = replica.raft().log_start_offset();
         }
         Err(refusal) => {
+            if refusal.error_code == UNKNOWN_PRODUCER_ID {
+                response.base_offset = replica.raft().committed_offset().unwrap_or_default();
+            }
             response.error_code = refusal.error_code;
             response.error_message = refusal.message;
             response.record_errors = refusal.records;

@@ -167,6 +167,18 @@ impl Replica {
         Ok(found)
     }
 
+    /// Returns whether the log may have forgotten that it stored or refused `batch`, or the batch
+    /// before it. No copy of the batch lies below `floor`.
+    pub(crate) fn may_have_forgotten(&self, batch: &ProducerBatch, floor: Offset) -> bool {
+        let (state, id) = (self.derived.replay.state(), batch.producer_id);
+        let knows_appends = (batch.first_sequence == 0 && state.producers.remembers_from(floor))
+            || state.producers.knows(id);
+        let knows_refusals =
+            state.refusals.remembers_from(floor) || state.refusals.get(id).is_some();
+        // A floor beyond the end comes from a log that a restore has replaced.
+        !knows_appends || !knows_refusals || floor > self.raft.log_end_offset()
+    }
+
     /// Returns whether the log still has state for this producer id.
     #[must_use]
     pub fn knows_producer(&self, producer_id: i64) -> bool {

@@ -179,7 +179,7 @@ impl DerivedState {
             return None;
         }
         let mut states = Self::new(limits, Offset(0));
-        states.producers = Producers::decode(limits, &mut rest)?;
+        states.producers = Producers::decode(limits, end, &mut rest)?;
         states.group_offsets = GroupOffsets::decode(rest)?;
         states.data_end = data_end_before(end);
         if let Some(mut rest) = second {

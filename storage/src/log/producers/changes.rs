@@ -12,7 +12,7 @@ pub(crate) struct ProducerChanges {
     changed: Box<[Producer]>,
     /// Producers whose last batch is before this offset are forgotten.
     known_from: Offset,
-    has_forgotten: bool,
+    forgotten_below: Offset,
 }
 
 impl ProducerChanges {
@@ -46,7 +46,7 @@ impl Producers {
         ProducerChanges {
             changed,
             known_from: self.known_from(),
-            has_forgotten: self.has_forgotten,
+            forgotten_below: self.forgotten_below,
         }
     }
 
@@ -65,10 +65,10 @@ impl Producers {
         while self.known_from() < changes.known_from {
             self.forget_oldest();
         }
-        self.has_forgotten |= changes.has_forgotten;
+        self.forgotten_below = self.forgotten_below.max(changes.forgotten_below);
     }
 
-    fn known_from(&self) -> Offset {
+    pub(super) fn known_from(&self) -> Offset {
         let oldest = self.iter().next();
         oldest.map_or(Offset(i64::MAX), Producer::last_base)
     }

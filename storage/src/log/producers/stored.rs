@@ -8,7 +8,7 @@ impl Producers {
     /// Encodes up to `count_max` of the most recently active producers. Their ages are not stored.
     pub(crate) fn encode(&self, content: &mut Vec<u8>, count_max: usize) {
         let left_out = self.count().saturating_sub(count_max);
-        content.put_u8((self.has_forgotten || left_out > 0).into());
+        content.put_u8((self.has_forgotten() || left_out > 0).into());
         // The cast is lossless, because `new` checks that the producer limit is below `NIL`.
         content.put_u32((self.count() - left_out) as u32);
         for producer in self.iter().skip(left_out) {
@@ -16,9 +16,10 @@ impl Producers {
         }
     }
 
-    pub(crate) fn decode(limits: ProducerLimits, rest: &mut &[u8]) -> Option<Self> {
+    /// Decodes the table of a log that ends at `end`.
+    pub(crate) fn decode(limits: ProducerLimits, end: Offset, rest: &mut &[u8]) -> Option<Self> {
         let mut producers = Self::new(limits, Offset(0));
-        producers.has_forgotten = rest.try_get_u8().ok()? != 0;
+        let has_forgotten = rest.try_get_u8().ok()? != 0;
         for _ in 0..rest.try_get_u32().ok()? {
             let producer = get_producer(rest)?;
             if producers.knows(producer.id) {
@@ -26,6 +27,10 @@ impl Producers {
             }
             let index = producers.insert(producer);
             producers.link_newest(index);
+        }
+        if has_forgotten {
+            // Producers are evicted in log order, so all of those wrote before the oldest one here.
+            producers.forgotten_below = producers.known_from().min(end).max(Offset(1));
         }
         Some(producers)
     }

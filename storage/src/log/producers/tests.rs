@@ -371,3 +371,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn table_never_claims_to_remember_an_evicted_batch_even_after_a_restart() {
+    let mut log = Log::new(LIMITS);
+    let bases = [1, 2, 3, 4, 5].map(|id| Offset(log.append(batch(id, 0, 0, 2))));
+    let end = Offset(log.end);
+    let restarted = DerivedState::restore(LIMITS, end, &log.states.snapshot_newest(end)).unwrap();
+    let mut replayed = Producers::new(LIMITS, Offset(0));
+    replayed.apply(&log.states.producers.changes_from(Offset(0)));
+    for table in [&log.states.producers, &restarted.producers, &replayed] {
+        let remembered = bases.map(|base| table.remembers_from(base));
+        assert_eq!(remembered, [false, false, true, true, true]);
+    }
+}

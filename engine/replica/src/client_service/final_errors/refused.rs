@@ -159,7 +159,7 @@ impl RefusedBatches {
         batch: &BatchIdentity,
         gap_start: i32,
     ) -> LoggedRefusal {
-        let BatchIdentity { numbers, crc } = *batch;
+        let BatchIdentity { numbers, crc, .. } = *batch;
         let earlier = self
             .0
             .get_mut(&numbers.producer_id)

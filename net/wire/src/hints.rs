@@ -1,0 +1,66 @@
+//! What a node tells Quorate's own client in its ApiVersions response.
+//!
+//! The hints travel as names in the tagged field `supported_features`, where a value follows an
+//! `@`. Older clients ignore such names, and Kafka's clients do not receive them.
+
+use crate::api_versions::{ApiVersionsRequest, ApiVersionsResponse, SupportedFeature};
+use quorate_raft::{ErrorCode, Offset};
+
+/// The name under which Quorate's client introduces itself (KIP-511).
+pub const SOFTWARE_NAME: &str = "quorate";
+
+/// Kafka's UNKNOWN_PRODUCER_ID. For a batch with a floor (`quorate_format::set_floor`), it means
+/// that the leader has not appended the batch, and cannot tell whether the log already has it. The
+/// response's base offset is then a committed offset.
+pub const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
+
+const MERGE: &str = "quorate.merge";
+const COMMITTED: &str = "quorate.committed@";
+const NOTICE: &str = "quorate.notice@";
+
+/// A node's hints for one connection. Releases before 0.5.0 give none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientHints {
+    /// Whether unrelated appends may share a batch, because the log has no state machine.
+    pub may_merge: bool,
+    /// A committed offset, or 0 if the client may not know one. It is set if the node checks
+    /// floors.
+    pub committed: Option<Offset>,
+    /// The reason why the node may be about to close the connection.
+    pub notice: Option<String>,
+}
+
+impl ClientHints {
+    /// Returns whether `request` comes from Quorate's client.
+    #[must_use]
+    pub fn are_understood_by(request: &ApiVersionsRequest) -> bool {
+        request.client_software_name == SOFTWARE_NAME
+    }
+
+    pub fn add_to(self, response: &mut ApiVersionsResponse) {
+        let names = [
+            self.may_merge.then(|| MERGE.to_owned()),
+            self.committed.map(|offset| format!("{COMMITTED}{offset}")),
+            self.notice.map(|text| format!("{NOTICE}{text}")),
+        ];
+        let features = names.into_iter().flatten().map(|name| SupportedFeature {
+            name,
+            min_version: 1,
+            max_version: 1,
+        });
+        response.supported_features.extend(features);
+    }
+
+    #[must_use]
+    pub fn of(response: &ApiVersionsResponse) -> Self {
+        let value = |prefix| {
+            let mut features = response.supported_features.iter();
+            features.find_map(|feature| feature.name.strip_prefix(prefix))
+        };
+        Self {
+            may_merge: value(MERGE) == Some(""),
+            committed: value(COMMITTED).and_then(|text| text.parse().ok()),
+            notice: value(NOTICE).map(str::to_owned),
+        }
+    }
+}
