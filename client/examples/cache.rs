@@ -2,7 +2,7 @@
 //!
 //! With a quorum of `quorate dev`: `cargo run -p quorate-client --example cache`
 
-use quorate_client::{Bytes, Client, KeyError, ListenerKind};
+use quorate_client::{Bytes, Client, KeyError};
 use std::collections::BTreeMap;
 use std::error::Error;
 
@@ -12,11 +12,7 @@ const PREFIX: &str = "config/";
 #[tokio::main]
 pub async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = std::env::var("QUORATE_BOOTSTRAP_SERVER").unwrap_or("127.0.0.1:9092".into());
-    let mut bootstrap = Vec::new();
-    for (host, port) in nodes.split(',').filter_map(|node| node.rsplit_once(':')) {
-        bootstrap.push((host.to_owned(), port.parse()?));
-    }
-    let client = Client::connect(&bootstrap, ListenerKind::Client).await?;
+    let client = quorate_client::connect(nodes).await?;
 
     loop {
         match follow(&client).await {

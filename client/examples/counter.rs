@@ -2,7 +2,7 @@
 //!
 //! With a quorum of `quorate dev`: `cargo run -p quorate-client --example counter`
 
-use quorate_client::{Client, KeyError, ListenerKind, Write};
+use quorate_client::{Client, KeyError, Write};
 use std::error::Error;
 
 const KEY: &str = "counter";
@@ -11,11 +11,7 @@ const KEY: &str = "counter";
 #[tokio::main]
 pub async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = std::env::var("QUORATE_BOOTSTRAP_SERVER").unwrap_or("127.0.0.1:9092".into());
-    let mut bootstrap = Vec::new();
-    for (host, port) in nodes.split(',').filter_map(|node| node.rsplit_once(':')) {
-        bootstrap.push((host.to_owned(), port.parse()?));
-    }
-    let client = Client::connect(&bootstrap, ListenerKind::Client).await?;
+    let client = quorate_client::connect(nodes).await?;
 
     for _ in 0..5 {
         println!("{}", increment(&client).await?);

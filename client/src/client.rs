@@ -1,106 +1,77 @@
 //! The async client, which finds the leader and follows it through failovers.
 //!
-//! A client serves one topic and has two request paths. Methods that take `&mut self` use the
-//! client's own `Session`, inside the retry loop of `at_leader!`. Appends and key reads take
-//! `&self` and go through a background task that clones share (`pipeline`).
-//!
-//! A session is taken out of the client for each attempt and put back only on success. A failed or
-//! cancelled call therefore never leaves a half-used connection behind.
+//! A client serves one topic and has three request paths, which share a pool of connections
+//! (`connector`). Appends and key reads take `&self` and go through background tasks (`pipeline`).
+//! Long-polling reads have a task each (`fetcher`). The remaining methods take `&mut self`, and
+//! send one request at a time inside the retry loop of `at_leader!` (`lease`).
 
+use crate::bootstrap;
+use crate::connector::Connector;
+use crate::discovery::{Discovery, Settings};
 use crate::error::{Address, ClientError};
-use crate::leader;
+use crate::fetcher::Fetcher;
+use crate::lease::Lender;
 use crate::lookup::Lookups;
-use crate::outcomes::{FetchResult, OffsetSpec, ProduceAck};
-use crate::producer::{Producer, numbers_for};
+use crate::options::ClientOptions;
+use crate::outcomes::{FetchResult, OffsetSpec};
+use crate::pipeline::Pipelines;
+use crate::producer::Producer;
 use crate::retry::Retry;
 use crate::search::Search;
-use crate::session::Session;
+use crate::session::FetchSpec;
 use crate::transport::Dialer;
-use bytes::Bytes;
-use pipeline::Pipelines;
 use quorate_raft::{NodeId, Offset};
 use quorate_security::ClientSecurity;
 use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::DescribeQuorumResponse;
 use quorate_wire::{ApiKey, ListenerKind};
-use std::collections::VecDeque;
-use std::future::ready;
+use std::fmt;
+use std::future::{poll_fn, ready};
 use std::sync::Arc;
-use std::time::Duration;
 
-/// The topic, timeouts and other settings of a [`Client`].
-#[derive(Clone, Debug)]
-pub struct ClientOptions {
-    /// The client id sent with every request, for the server's logs.
-    pub client_id: String,
-    /// The topic name of the quorum's log. If empty, the client asks a client listener for it, and
-    /// falls back to the default unless the server reports exactly one topic.
-    pub topic: String,
-    /// Total time limit of one call, including retries.
-    pub deadline: Duration,
-    /// Timeout for connecting and for each response, in addition to a Fetch's wait time. It is
-    /// shortened when `deadline` is near.
-    pub answer_timeout: Duration,
-    /// Maximum number of batches that [`Client::produce_many`] keeps in flight.
-    pub batches_in_flight_max: usize,
-}
-
-impl Default for ClientOptions {
-    fn default() -> Self {
-        Self {
-            client_id: "quorate-client".to_owned(),
-            topic: "__cluster_metadata".to_owned(),
-            deadline: Duration::from_secs(30),
-            answer_timeout: Duration::from_secs(5),
-            batches_in_flight_max: 5,
-        }
-    }
-}
-
-/// An async client that sends requests to the quorum's current leader.
+/// An async client that sends requests to the quorum's current leader. [`connect`] creates one.
 ///
-/// Methods that take `&self` can be called concurrently, also through clones. They share one
-/// connection for writes and one for reads. Each clone opens its own connection for methods that
-/// take `&mut self`.
+/// Cloning is cheap, and clones share their connections. Methods that take `&self` can be called
+/// concurrently. They use at most one connection for all writes, one for all reads, and one for
+/// each watch or stream that is waiting. A connection is closed after 20 s without use.
 pub struct Client {
-    kind: ListenerKind,
-    options: ClientOptions,
-    bootstrap: Vec<Address>,
-    /// Node addresses learned from server responses.
-    known: Vec<Address>,
-    /// Identity of the first log found, used to reject nodes of other quorums.
-    log: leader::LogId,
-    /// Index of the address that the next leader search tries first.
-    next_candidate: usize,
-    dialer: Dialer,
-    session: Option<Session>,
-    search: Search,
-    producers: Vec<Producer>,
+    connector: Arc<Connector>,
     pipelines: Arc<Pipelines>,
+    lender: Lender,
+    fetcher: Fetcher,
+    /// The producers of [`Self::produce_many`].
+    producers: Vec<Producer>,
 }
 
 impl Clone for Client {
     fn clone(&self) -> Self {
-        Self {
-            kind: self.kind,
-            options: self.options.clone(),
-            bootstrap: self.bootstrap.clone(),
-            known: self.known.clone(),
-            log: self.log.clone(),
-            next_candidate: self.next_candidate,
-            dialer: self.dialer.clone(),
-            session: None,
-            search: self.search.clone(),
-            producers: Vec::new(),
-            pipelines: Arc::clone(&self.pipelines),
-        }
+        Self::sharing(Arc::clone(&self.connector), Arc::clone(&self.pipelines))
     }
 }
 
-/// A builder for a [`Client`], created by [`Client::builder`].
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client")
+            .field("bootstrap", &self.connector.discovery.settings.bootstrap)
+            .field("topic", &self.topic())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Connects to the quorum that has these client listeners, such as `"a:9092,b:9092"`. One running
+/// node is enough, because it names the others. Use [`ClientBuilder::new`] for further settings.
+///
+/// # Errors
+/// Fails if an address is malformed, or no leader is found within 30 s.
+pub async fn connect(servers: impl AsRef<str>) -> Result<Client, ClientError> {
+    ClientBuilder::new(servers).connect().await
+}
+
+/// A builder for a [`Client`] with timeouts, TLS or authentication.
+#[derive(Debug)]
 #[must_use]
 pub struct ClientBuilder {
-    bootstrap: Vec<(String, u16)>,
+    bootstrap: Result<Vec<Address>, ClientError>,
     kind: ListenerKind,
     options: ClientOptions,
     search: Search,
@@ -108,6 +79,21 @@ pub struct ClientBuilder {
 }
 
 impl ClientBuilder {
+    /// Starts a client for these client listeners, such as `"a:9092,b:9092"`. The client asks the
+    /// quorum for the name of its topic, unless [`Self::options`] names one.
+    pub fn new(servers: impl AsRef<str>) -> Self {
+        let mut builder = Client::builder(&[], ListenerKind::Client);
+        builder.bootstrap = bootstrap::parse(servers.as_ref());
+        builder.options.topic.clear();
+        builder
+    }
+
+    /// Sets the time limit of each call, including its retries. The default is 30 s.
+    pub fn deadline(mut self, deadline: std::time::Duration) -> Self {
+        self.options.deadline = deadline;
+        self
+    }
+
     /// Sets the topic and the timeouts.
     pub fn options(self, options: ClientOptions) -> Self {
         Self { options, ..self }
@@ -139,13 +125,15 @@ impl ClientBuilder {
 macro_rules! at_leader {
     ($client:expr, |$session:ident| $work:expr) => {{
         let client: &mut Client = $client;
-        let mut tries = Retry::new(client.options.deadline);
+        let options = client.connector.options();
+        let mut tries = Retry::new(options.deadline);
         loop {
-            let limit = tries.limit(client.options.answer_timeout);
-            let done = match client.take_session(limit).await {
-                Ok(mut $session) => {
+            let limit = tries.limit(options.answer_timeout);
+            let done = match client.lender.lend(&client.connector, limit).await {
+                Ok(mut lease) => {
+                    let $session = lease.session();
                     let done = $work.await;
-                    client.keep_session($session, done.as_ref().err());
+                    lease.finish(done.as_ref().err());
                     done
                 }
                 Err(error) => Err(error),
@@ -160,12 +148,14 @@ macro_rules! at_leader {
 // These modules use the macro, so they must be declared after it.
 pub(crate) mod access;
 mod backup;
-mod discovery;
 mod groups;
 mod keys;
+mod list;
+pub(crate) mod lock;
 mod log_settings;
-mod pipeline;
+mod produce;
 pub(crate) mod reassignment;
+pub(crate) mod records;
 mod state;
 mod voters;
 pub(crate) mod watch;
@@ -173,7 +163,8 @@ pub(crate) mod watch;
 impl Client {
     /// Connects to the leader with default options.
     ///
-    /// `kind` says whether the `bootstrap` addresses are client or controller listeners.
+    /// `kind` says whether the `bootstrap` addresses are client or controller listeners. Only
+    /// administrative tools need the latter, so applications can use [`connect`].
     ///
     /// # Errors
     /// Fails if no leader is found before the deadline.
@@ -186,8 +177,12 @@ impl Client {
 
     /// Returns a builder for a client with custom options, TLS or authentication.
     pub fn builder(bootstrap: &[(String, u16)], kind: ListenerKind) -> ClientBuilder {
+        let addresses = bootstrap
+            .iter()
+            .cloned()
+            .map(|(host, port)| Address { host, port });
         ClientBuilder {
-            bootstrap: bootstrap.to_vec(),
+            bootstrap: Ok(addresses.collect()),
             kind,
             options: ClientOptions::default(),
             search: Search::default(),
@@ -203,101 +198,57 @@ impl Client {
             search,
             security,
         } = settings;
+        let bootstrap = bootstrap?;
         if bootstrap.is_empty() {
             return Err(ClientError::NoBootstrap);
         }
-        let addresses = bootstrap.into_iter();
-        let mut client = Self {
+        let mut client = Self::new(Discovery::new(Settings {
             dialer: Dialer {
                 lookups: Lookups::default(),
                 client_id: options.client_id.clone(),
                 security,
             },
             kind,
-            options,
-            bootstrap: addresses
-                .map(|(host, port)| Address { host, port })
-                .collect(),
-            known: Vec::new(),
-            log: leader::LogId::default(),
-            next_candidate: 0,
-            session: None,
+            options: options.bounded(),
+            bootstrap,
             search,
-            producers: Vec::new(),
-            pipelines: Arc::default(),
-        };
+        }));
         at_leader!(&mut client, |_session| ready(Ok(())))?;
         Ok(client)
+    }
+
+    fn new(discovery: Discovery) -> Self {
+        let connector = Arc::new(Connector::new(discovery));
+        let pipelines = Arc::new(Pipelines::new(&connector));
+        Self::sharing(connector, pipelines)
+    }
+
+    fn sharing(connector: Arc<Connector>, pipelines: Arc<Pipelines>) -> Self {
+        Self {
+            connector,
+            pipelines,
+            lender: Lender::default(),
+            fetcher: Fetcher::default(),
+            producers: Vec::new(),
+        }
     }
 
     /// Returns the log's topic name.
     #[must_use]
     pub fn topic(&self) -> &str {
-        &self.options.topic
+        self.connector.discovery.topic()
     }
 
-    /// Returns the leader's address, or `None` if the client is not currently connected.
+    /// Returns the leader's address as of connecting or the last call that takes `&mut self`.
+    /// Returns `None` if that call failed, and for a clone that has made no such call.
     #[must_use]
     pub fn leader_address(&self) -> Option<&Address> {
-        self.session
-            .as_ref()
-            .map(|session| session.transport.address())
-    }
-
-    /// Appends a record batch exactly once; returns when it is committed.
-    ///
-    /// # Errors
-    /// Fails if the leader refuses the batch, or no leader takes it before the deadline.
-    pub async fn produce(&mut self, batch: Bytes) -> Result<ProduceAck, ClientError> {
-        let mut base_offset = Offset(-1);
-        self.produce_many(&[batch], |_, ack| base_offset = ack.base_offset)
-            .await?;
-        Ok(ProduceAck { base_offset })
-    }
-
-    /// Appends record batches, pipelined on one connection. Calls `on_ack` with the index of each
-    /// batch as it commits.
-    ///
-    /// Each batch is stored once, even across failures. Order is preserved with up to five batches
-    /// in flight. With more, a failure may reorder them.
-    ///
-    /// # Errors
-    /// Fails if the leader rejects a batch, or a whole deadline passes without an acknowledgement.
-    /// A denied retry returns `GaveUp`, because the first attempt may have committed.
-    pub async fn produce_many(
-        &mut self,
-        batches: &[Bytes],
-        mut on_ack: impl FnMut(usize, ProduceAck),
-    ) -> Result<(), ClientError> {
-        self.must_be(ListenerKind::Client, ApiKey::Produce)?;
-        let in_flight_max = self.options.batches_in_flight_max.max(1);
-        let numbers = numbers_for(&mut self.producers, batches, in_flight_max);
-        let mut open: VecDeque<usize> = (0..batches.len()).collect();
-        let (began, mut may_be_stored) = (tokio::time::Instant::now(), false);
-        while !open.is_empty() {
-            let open_before = open.len();
-            let outcome = at_leader!(self, |session| async {
-                let numbered = (batches, &numbers[..]);
-                let sent = session.produce_all(numbered, &mut open, in_flight_max, &mut on_ack);
-                let done = sent.await;
-                may_be_stored |= done.as_ref().is_err_and(ClientError::is_retriable);
-                done
-            });
-            // The deadline limits time without progress, so progress restarts it.
-            match outcome {
-                Err(ClientError::GaveUp { .. }) if open.len() < open_before => {}
-                Err(error) if may_be_stored && error.is_denial() => {
-                    let (after, last) = (began.elapsed(), Box::new(error));
-                    return Err(ClientError::GaveUp { after, last });
-                }
-                other => other?,
-            }
-        }
-        Ok(())
+        self.lender.leader.as_ref()
     }
 
     /// Reads committed records starting at offset `from`, waiting up to `max_wait_ms` for the first
-    /// one.
+    /// one. [`Self::records`] is easier to use. If this call is cancelled, another one with the
+    /// same arguments continues it.
     ///
     /// # Errors
     /// Returns `Server` with `OFFSET_OUT_OF_RANGE` if the log has no such offset. Also fails if no
@@ -308,14 +259,12 @@ impl Client {
         max_wait_ms: i32,
         max_bytes: i32,
     ) -> Result<FetchResult, ClientError> {
-        self.must_be(ListenerKind::Client, ApiKey::Fetch)?;
-        let fetched = at_leader!(self, |session| session.fetch(
-            from,
-            max_wait_ms,
-            max_bytes,
-            None
-        ));
-        fetched.map(|(fetched, _)| fetched)
+        self.connector.require_client_listener(ApiKey::Fetch)?;
+        let spec = FetchSpec::new(from, max_wait_ms, max_bytes);
+        self.lender.leader = None;
+        let (fetched, leader) = poll_fn(|cx| self.fetcher.poll(cx, &self.connector, &spec)).await?;
+        self.lender.leader = Some(leader);
+        Ok(fetched.result)
     }
 
     /// Returns the log offset that `spec` selects.
@@ -323,7 +272,8 @@ impl Client {
     /// # Errors
     /// Fails if no leader responds before the deadline.
     pub async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Offset, ClientError> {
-        self.must_be(ListenerKind::Client, ApiKey::ListOffsets)?;
+        self.connector
+            .require_client_listener(ApiKey::ListOffsets)?;
         at_leader!(self, |session| session.list_offsets(spec))
     }
 
@@ -340,7 +290,7 @@ impl Client {
     /// # Errors
     /// Fails if no leader responds before the deadline.
     pub async fn describe_cluster(&mut self) -> Result<DescribeClusterResponse, ClientError> {
-        let kind = self.kind;
+        let kind = self.connector.discovery.settings.kind;
         at_leader!(self, |session| session.describe_cluster(kind))
     }
 
@@ -361,60 +311,17 @@ impl Client {
     /// Fails if no leader responds before the deadline.
     #[doc(hidden)]
     pub async fn switch_to_controllers(&mut self) -> Result<(), ClientError> {
-        if self.kind == ListenerKind::Client {
+        if self.connector.discovery.settings.kind == ListenerKind::Client {
             let nodes = self.describe_quorum().await?.nodes.into_iter();
             let listeners = nodes.flat_map(|node| node.listeners);
-            self.known = listeners
+            let controllers = listeners
                 .map(|one| Address {
                     host: one.host,
                     port: one.port,
                 })
                 .collect();
-            self.bootstrap.clear();
-            (self.kind, self.session) = (ListenerKind::Controller, None);
+            *self = Self::new(self.connector.discovery.for_controllers(controllers));
         }
         Ok(())
-    }
-
-    fn must_be(&self, kind: ListenerKind, api: ApiKey) -> Result<(), ClientError> {
-        if self.kind == kind {
-            Ok(())
-        } else {
-            Err(ClientError::NotOnController { api })
-        }
-    }
-
-    /// Takes the cached session for one attempt, or connects to the leader. The session is put back
-    /// only on success, so cancelling the caller closes the connection.
-    async fn take_session(&mut self, limit: Duration) -> Result<Session, ClientError> {
-        let kept = self
-            .session
-            .take()
-            .filter(|session| !session.transport.has_ended());
-        let mut session = match kept {
-            Some(session) => session,
-            None => {
-                self.search.begin();
-                self.find_leader(limit).await?
-            }
-        };
-        session.limit = limit;
-        Ok(session)
-    }
-
-    fn keep_session(&mut self, session: Session, failure: Option<&ClientError>) {
-        if let Some(error) = failure {
-            self.search.on_failure(error);
-            // Ask a different node next, because the last one may keep reporting a stale leader.
-            let named_by = session.successor.named_by.as_ref();
-            let knows = self
-                .candidates()
-                .iter()
-                .position(|one| Some(one) == named_by);
-            self.next_candidate = knows.unwrap_or(self.next_candidate.wrapping_add(1));
-        } else {
-            self.search.end();
-            self.session = Some(session);
-        }
     }
 }

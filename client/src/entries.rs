@@ -9,6 +9,9 @@ use quorate_raft::Offset;
 /// Maximum key length for reads and puts.
 const KEY_BYTES_MAX: usize = 32 << 10;
 
+pub(crate) const TOO_LARGE: KeyError =
+    KeyError::Invalid("the write has more than 8 MiB. Write less at once");
+
 /// A precondition that must hold for a [`Write`] to be stored.
 pub type Condition = quorate_format::Condition<Bytes>;
 
@@ -44,6 +47,20 @@ impl Write {
         self.conditions.push((condition.name(), condition.value()));
         self
     }
+
+    pub(crate) fn is_delete(&self) -> bool {
+        self.value.is_none()
+    }
+
+    /// Returns the size of the key, the value and the conditions.
+    pub(crate) fn size(&self) -> usize {
+        let conditions = self.conditions.iter().map(|(_, value)| value);
+        conditions
+            .chain(&self.value)
+            .chain([&self.key])
+            .map(Vec::len)
+            .sum()
+    }
 }
 
 /// The newest record of a key.
@@ -56,6 +73,14 @@ pub struct Entry {
     pub value: Bytes,
     /// The offset of the record, for [`Condition::Offset`].
     pub offset: Offset,
+}
+
+impl Entry {
+    /// Returns a condition that holds only if the key is still as it was read.
+    #[must_use]
+    pub fn unchanged(&self) -> Condition {
+        Condition::Offset(self.offset)
+    }
 }
 
 /// The result of a read by key.
@@ -74,7 +99,7 @@ impl Lookup {
     pub fn unchanged(&self) -> Condition {
         self.entry
             .as_ref()
-            .map_or(Condition::Absent, |entry| Condition::Offset(entry.offset))
+            .map_or(Condition::Absent, Entry::unchanged)
     }
 }
 
@@ -110,23 +135,17 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), KeyError> {
 }
 
 pub(crate) fn batch_of(writes: &[Write]) -> Result<Bytes, KeyError> {
-    let too_large = KeyError::Invalid("the write has more than 8 MiB. Write less at once");
     let (mut builder, timestamp) = (BatchBuilder::produced(), unix_ms());
-    for Write {
-        key,
-        value,
-        conditions,
-    } in writes
-    {
+    for write in writes {
+        let Write {
+            key,
+            value,
+            conditions,
+        } = write;
         // Other clients may have written a longer key.
         value.as_ref().map_or(Ok(()), |_| check_key(key))?;
-        let parts = conditions
-            .iter()
-            .map(|(_, value)| value)
-            .chain(value)
-            .chain([key]);
-        if builder.size() + parts.map(Vec::len).sum::<usize>() > BATCH_BYTES_MAX {
-            return Err(too_large);
+        if builder.size() + write.size() > BATCH_BYTES_MAX {
+            return Err(TOO_LARGE);
         }
         let headers: Vec<Header> = conditions
             .iter()
@@ -141,7 +160,7 @@ pub(crate) fn batch_of(writes: &[Write]) -> Result<Bytes, KeyError> {
     }
     match builder.count() {
         0 => Err(KeyError::Invalid("the write has no key. Give at least one")),
-        _ if builder.size() > BATCH_BYTES_MAX => Err(too_large),
+        _ if builder.size() > BATCH_BYTES_MAX => Err(TOO_LARGE),
         _ => Ok(builder.build().into()),
     }
 }

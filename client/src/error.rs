@@ -1,8 +1,10 @@
 //! Client errors, which identify the server, API and error code involved.
 
 use crate::outbound::{OutboundError, UnsupportedVersion};
+use quorate_format::FailedCondition;
 use quorate_raft::ErrorCode;
 use quorate_wire::ApiKey;
+use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -35,7 +37,7 @@ pub enum ClientError {
     #[error("cannot start the client's I/O loop: {0}")]
     Runtime(io::Error),
     /// A connection could not be established.
-    #[error("cannot connect to {address}: {error}")]
+    #[error("cannot connect to {}: {error}", target(address))]
     Connect {
         /// The server's address.
         address: Address,
@@ -143,6 +145,45 @@ impl ClientError {
         }
     }
 
+    /// Returns whether the leader has done nothing, and asks for the request again later.
+    pub(crate) fn is_busy(&self) -> bool {
+        matches!(
+            self.error_code(),
+            Some(ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::OFFSET_NOT_AVAILABLE)
+        )
+    }
+
+    /// Returns whether the leader has refused one request, so that the request had no effect and
+    /// the connection remains usable.
+    pub(crate) fn is_verdict(&self) -> bool {
+        matches!(self, Self::Server { .. }) && (self.is_busy() || !self.is_retriable())
+    }
+
+    /// Returns whether the leader cannot tell if it has stored the batch before.
+    pub(crate) fn is_forgotten_producer(&self) -> bool {
+        self.error_code() == Some(UNKNOWN_PRODUCER_ID)
+    }
+
+    pub(crate) fn failed_condition(&self) -> Option<FailedCondition> {
+        match self {
+            Self::Server {
+                error: ErrorCode::OFFSET_OUT_OF_RANGE,
+                message,
+                ..
+            } => FailedCondition::from_message(message.as_ref()?),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a node has given its reason in words.
+    pub(crate) fn has_explanation(&self) -> bool {
+        match self {
+            Self::Server { message, .. } => message.is_some(),
+            Self::Disconnected { error, .. } => error.kind() == io::ErrorKind::ConnectionRefused,
+            _ => false,
+        }
+    }
+
     /// Returns whether the client was rejected before a leader examined its batches.
     pub(crate) fn is_denial(&self) -> bool {
         match self {
@@ -179,6 +220,14 @@ impl ClientError {
             Self::GaveUp { last, .. } => last.error_code(),
             _ => None,
         }
+    }
+}
+
+/// Formats the target of a connection. An address that could not be parsed has port 0.
+fn target(address: &Address) -> String {
+    match address.port {
+        0 => format!("{:?}", address.host),
+        _ => address.to_string(),
     }
 }
 

@@ -21,9 +21,9 @@ pub enum KeyError {
     Failed(Arc<ClientError>),
     /// The log no longer has all changes since this offset, so the caller must list the keys again.
     #[error(
-        "the log does not have all changes from offset {0} on: tombstones have expired, the \
-         offset is not of this log, or conditions=on has ended. List the keys again, and watch \
-         from the end of that list"
+        "the log does not have all changes from offset {0} on: tombstones have expired, \
+         cleanup.policy=delete has removed keys, the offset is not of this log, or conditions=on \
+         has ended. List the keys again, and watch from the end of that list"
     )]
     ListAgain(Offset),
     /// An argument is invalid.
@@ -32,6 +32,20 @@ pub enum KeyError {
     /// The leader has sent damaged records.
     #[error("the leader sent a damaged batch: {0}")]
     Damaged(#[from] BatchError),
+}
+
+impl KeyError {
+    /// Returns whether the same call is safe to repeat and may then succeed, because it has stored
+    /// nothing and no leader was available. This is `false` for [`Self::Unknown`].
+    #[must_use]
+    pub fn is_retriable(&self) -> bool {
+        match self {
+            Self::Failed(error) => {
+                error.is_retriable() || matches!(**error, ClientError::GaveUp { .. })
+            }
+            _ => false,
+        }
+    }
 }
 
 impl From<ClientError> for KeyError {

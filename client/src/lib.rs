@@ -10,8 +10,8 @@
 //! # Keys
 //!
 //! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::watch`] use the log as a
-//! key-value store. [`Write::only_if`] provides compare-and-set and fencing. The quorum must have
-//! the setting `conditions=on`.
+//! key-value store. [`Write::only_if`] provides compare-and-set and fencing, and [`Client::lock`]
+//! elects one owner. The quorum must have the setting `conditions=on`.
 //!
 //! # TLS and authentication
 //!
@@ -27,7 +27,7 @@
 //!
 //! Calls are retried, on other nodes if necessary, until [`ClientOptions::deadline`]. Retries never
 //! duplicate an append. Every call can be cancelled, but an append that is cancelled or times out
-//! may still commit.
+//! may still commit. The client reports reconnects as `tracing` events.
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "access")]
@@ -35,15 +35,24 @@
 pub mod access;
 #[doc(hidden)]
 pub mod blocking_client;
+mod bootstrap;
 mod client;
+mod connector;
+mod cursor;
+mod discovery;
 mod entries;
 mod error;
+mod fetcher;
 mod key_error;
 mod leader;
+mod lease;
 mod lookup;
+mod options;
 #[doc(hidden)]
 pub mod outbound;
 mod outcomes;
+mod pipeline;
+mod pool;
 mod producer;
 mod quorum_info;
 mod records;
@@ -54,6 +63,7 @@ mod search;
 mod session;
 mod stream;
 mod successor;
+mod task;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -61,13 +71,16 @@ mod transport;
 pub use bytes::Bytes;
 #[doc(hidden)]
 pub use client::access::status_request;
+pub use client::lock::Lock;
 #[doc(hidden)]
 pub use client::reassignment::{ReassignmentWatch, listed};
-pub use client::watch::Watch;
-pub use client::{Client, ClientBuilder, ClientOptions};
+pub use client::records::{LogRecord, Records, Start};
+pub use client::watch::{Changes, Watch};
+pub use client::{Client, ClientBuilder, connect};
 pub use entries::{Change, Condition, Entry, Listing, Lookup, Write};
 pub use error::{Address, ClientError};
 pub use key_error::KeyError;
+pub use options::ClientOptions;
 pub use outbound::{OutboundError, UnsupportedVersion};
 pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};
 pub use quorate_format::{BatchBuilder, BatchError, FailedCondition, Header, NewRecord, Record};

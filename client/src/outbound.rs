@@ -20,7 +20,7 @@ use quorate_wire::{
 use std::collections::VecDeque;
 
 /// Name of the software in ApiVersions requests (KIP-511).
-pub const SOFTWARE_NAME: &str = "quorate";
+pub const SOFTWARE_NAME: &str = quorate_wire::hints::SOFTWARE_NAME;
 
 /// Version of the software in ApiVersions requests.
 pub const SOFTWARE_VERSION: &str = env!("CARGO_PKG_VERSION");

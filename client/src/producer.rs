@@ -1,13 +1,17 @@
 //! Assigns producer ids and sequence numbers, so that the log can deduplicate retries.
 //!
-//! Each call bumps the producer epoch. It is therefore independent of the previous call's outcome,
-//! and delayed batches from that call are fenced.
+//! Each new sequence bumps the producer epoch. It is therefore independent of the previous one's
+//! outcome, and delayed batches of that sequence are fenced.
 
 use bytes::Bytes;
-use quorate_format::{BATCH_BYTES_MAX, BatchHeader, with_producer};
+use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, BatchHeader, set_floor, with_producer};
+use quorate_raft::Offset;
 
 /// Number of recent batches per producer that the log remembers for deduplication.
-const BATCHES_KEPT: usize = 5;
+pub(crate) const BATCHES_KEPT: usize = 5;
+
+/// The epoch from which a producer is replaced at the next safe moment.
+const WORN_EPOCH: i16 = 1 << 14;
 
 /// An idempotent producer's id, epoch and next sequence number.
 #[derive(Clone, Copy, Debug)]
@@ -38,23 +42,51 @@ impl Producer {
         self.epoch.checked_add(1).map_or_else(Self::new, next)
     }
 
-    /// Returns `batch` stamped with this producer's id, epoch and sequence number. A batch that is
-    /// already stamped, corrupt or too large is returned unchanged.
-    pub(crate) fn number(self, batch: &Bytes) -> Bytes {
-        let is_whole = |header: BatchHeader| header.producer_id < 0 && header.size == batch.len();
-        match batch.len() <= BATCH_BYTES_MAX && BatchHeader::parse_whole(batch).is_ok_and(is_whole)
-        {
-            true => with_producer(batch, self.id, self.epoch, self.sequence).into(),
-            false => batch.clone(),
+    /// Takes a new id if the epochs are running out. A new id does not fence the batches of the old
+    /// one, so call this only if the last batch was stored.
+    pub(crate) fn renew_if_worn(&mut self) {
+        if self.epoch >= WORN_EPOCH {
+            *self = Self::new();
         }
+    }
+
+    /// Returns the numbers for a batch of `count` records, and moves past them.
+    pub(crate) fn advance(&mut self, count: i32) -> Self {
+        let first = *self;
+        self.sequence = self.sequence.wrapping_add(count) & i32::MAX;
+        first
+    }
+
+    /// Returns a copy of a valid batch with this producer's id, epoch and sequence number.
+    pub(crate) fn stamp(self, batch: &[u8]) -> Vec<u8> {
+        with_producer(batch, self.id, self.epoch, self.sequence)
+    }
+
+    /// Returns one stamped batch with the records of several valid, uncompressed batches.
+    pub(crate) fn merge<'a>(self, batches: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
+        let mut builder = BatchBuilder::produced().idempotent(self.id, self.epoch, self.sequence);
+        batches.for_each(|batch| builder.push_batch(batch));
+        builder.build()
+    }
+
+    /// Stamps an unchecked batch and sets its floor. A batch that is already stamped, corrupt or
+    /// too large is returned unchanged.
+    pub(crate) fn number(self, batch: &Bytes, floor: Option<Offset>) -> Bytes {
+        let is_whole = |header: BatchHeader| header.producer_id < 0 && header.size == batch.len();
+        if batch.len() > BATCH_BYTES_MAX || !BatchHeader::parse_whole(batch).is_ok_and(is_whole) {
+            return batch.clone();
+        }
+        let mut stamped = self.stamp(batch);
+        set_floor(&mut stamped, floor);
+        stamped.into()
     }
 }
 
 /// Assigns a producer and sequence number to each batch. Uses enough producers that the log can
 /// deduplicate `in_flight_max` consecutive batches.
-pub(crate) fn numbers_for(
+pub(crate) fn numbers_for<'a>(
     producers: &mut Vec<Producer>,
-    batches: &[Bytes],
+    batches: impl ExactSizeIterator<Item = &'a Bytes>,
     in_flight_max: usize,
 ) -> Vec<Producer> {
     let count = in_flight_max.min(batches.len()).div_ceil(BATCHES_KEPT);
@@ -63,14 +95,10 @@ pub(crate) fn numbers_for(
         *producer = producer.in_next_epoch();
     }
     let number = |(index, batch): (usize, &Bytes)| {
-        let producer = &mut producers[index % count];
-        let numbers = *producer;
-        if let Ok(header) = BatchHeader::parse(batch)
-            && header.producer_id < 0
-        {
-            producer.sequence = producer.sequence.wrapping_add(header.count) & i32::MAX;
-        }
-        numbers
+        let header = BatchHeader::parse(batch)
+            .ok()
+            .filter(|header| header.producer_id < 0);
+        producers[index % count].advance(header.map_or(0, |header| header.count))
     };
-    batches.iter().enumerate().map(number).collect()
+    batches.enumerate().map(number).collect()
 }

@@ -9,8 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Builds a batch with one record per value, stamped with the current time. A batch commits
 /// atomically. Use [`BatchBuilder`] for keys, headers or custom timestamps.
 ///
-/// # Panics
-/// Panics if `values` is empty.
+/// Without values the result is empty, and appending it is an error.
 #[must_use]
 pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
     let now_ms = unix_ms();
@@ -18,7 +17,10 @@ pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
     for value in values {
         builder.push(NewRecord::value(now_ms, value.as_ref()));
     }
-    builder.build().into()
+    match builder.count() {
+        0 => Bytes::new(),
+        _ => builder.build().into(),
+    }
 }
 
 /// Calls `on_record` for each fetched record at or after offset `from`. Returns the next offset to

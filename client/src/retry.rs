@@ -16,6 +16,8 @@ pub(crate) struct Retry {
     deadline: Duration,
     /// The backoff before the next attempt.
     pause: Duration,
+    /// The last failure for which a node gave a reason, unless a different one has followed.
+    explained: Option<ClientError>,
 }
 
 impl Retry {
@@ -24,6 +26,7 @@ impl Retry {
             start: Instant::now(),
             deadline,
             pause: BACKOFF_MIN,
+            explained: None,
         }
     }
 
@@ -43,12 +46,21 @@ impl Retry {
             Err(error) if error.is_retriable() => error,
             done => return Some(done),
         };
+        // A node that is flooded with connections cannot give its reason to each of them.
+        let is_bare_close =
+            matches!(error, ClientError::Disconnected { .. }) && !error.has_explanation();
+        let error = self
+            .explained
+            .take()
+            .filter(|_| is_bare_close)
+            .unwrap_or(error);
         if self.start.elapsed() + self.pause >= self.deadline {
             return Some(Err(ClientError::GaveUp {
                 after: self.start.elapsed(),
                 last: Box::new(error),
             }));
         }
+        self.explained = Some(error).filter(ClientError::has_explanation);
         tokio::time::sleep(self.pause).await;
         self.pause = (2 * self.pause).min(BACKOFF_MAX);
         None

@@ -2,7 +2,6 @@
 //! the caller.
 
 use crate::error::ClientError;
-use crate::producer::Producer;
 use crate::successor::Successor;
 use crate::transport::Transport;
 use crate::{FetchResult, OffsetSpec, ProduceAck, leader};
@@ -18,24 +17,61 @@ use quorate_wire::end_quorum_epoch::{
     PreferredCandidate,
 };
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter};
-use quorate_wire::get_key::GetKeyRequest;
+use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use quorate_wire::produce::{ProducePartition, ProduceRequest, ProduceResponse, ProduceTopic};
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse, ListenerKind, Uuid};
-use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
+
+/// The arguments of a Fetch.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct FetchSpec {
+    pub(crate) from: Offset,
+    pub(crate) max_wait_ms: i32,
+    pub(crate) max_bytes: i32,
+    /// For a list or watch, the offset below which tombstones are not needed even if `from` is
+    /// lower.
+    pub(crate) tombstones_from: Option<Offset>,
+    pub(crate) filter: KeyFilter,
+}
+
+impl FetchSpec {
+    pub(crate) fn new(from: Offset, max_wait_ms: i32, max_bytes: i32) -> Self {
+        Self {
+            from,
+            max_wait_ms,
+            max_bytes,
+            tombstones_from: None,
+            filter: KeyFilter::default(),
+        }
+    }
+}
+
+pub(crate) struct Fetched {
+    pub(crate) result: FetchResult,
+    /// The offset up to which the server has filtered the records, or -1.
+    pub(crate) filtered_end: Offset,
+}
 
 /// A connection to the leader.
 pub(crate) struct Session {
     pub(crate) transport: Transport,
-    pub(crate) successor: Successor,
+    pub(crate) successor: Arc<Successor>,
     pub(crate) topic: String,
     pub(crate) topic_id: Uuid,
     /// The response timeout.
     pub(crate) limit: Duration,
+    /// The history id of the leader's log, or 0 if it is unknown.
+    pub(crate) history: i64,
+    /// The highest offset that this leader has reported as committed. It is the floor of new
+    /// batches.
+    pub(crate) committed: Offset,
+    /// The leader's last request to try again later, which explains a call that expires.
+    pub(crate) busy: Option<ClientError>,
 }
 
 impl Session {
@@ -46,37 +82,43 @@ impl Session {
         request: impl Into<ApiRequest>,
         wait: Duration,
     ) -> Result<R, ClientError> {
-        let call = self.transport.call(request, self.limit + wait);
-        self.successor.unless_found(wait, call).await
+        self.transport.queue(&request.into())?;
+        self.response(wait).await
     }
 
-    /// Appends the batches whose indexes are in `open`, in order, and removes each index once its
-    /// batch commits.
-    pub(crate) async fn produce_all(
+    /// Waits for the response to the oldest queued request, unless a newer leader is discovered.
+    pub(crate) async fn response<R: TryFrom<ApiResponse>>(
         &mut self,
-        (batches, numbers): (&[Bytes], &[Producer]),
-        open: &mut VecDeque<usize>,
-        in_flight_max: usize,
-        on_ack: &mut impl FnMut(usize, ProduceAck),
-    ) -> Result<(), ClientError> {
-        let mut sent = 0;
-        // Responses come in order, so the next one is for the first of `open`.
-        while let Some(index) = open.front().copied() {
-            while sent < open.len().min(in_flight_max) {
-                self.queue_append(numbers[open[sent]].number(&batches[open[sent]]))?;
-                sent += 1;
-            }
-            let response = self.transport.answer(self.limit);
-            let response = self
-                .successor
-                .unless_found(Duration::ZERO, response)
-                .await?;
-            let ack = self.produce_ack(response)?;
-            open.pop_front();
-            sent -= 1;
-            on_ack(index, ack);
+        wait: Duration,
+    ) -> Result<R, ClientError> {
+        let response = self.transport.answer(self.limit + wait);
+        self.successor.unless_found(wait, response).await
+    }
+
+    /// Reads the responses that a cancelled call has left behind.
+    pub(crate) async fn discard_responses(&mut self) -> Result<(), ClientError> {
+        while self.transport.awaits_response() {
+            self.response::<ApiResponse>(Duration::ZERO).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether the leader understands [`quorate_format::set_floor`].
+    pub(crate) fn checks_floors(&self) -> bool {
+        self.transport.hints().committed.is_some()
+    }
+
+    /// Keeps a copy of `failure` if it says that the leader is busy.
+    pub(crate) fn note_verdict(&mut self, failure: Option<&ClientError>) {
+        if let Some(ClientError::Server {
+            api,
+            error,
+            message,
+            ..
+        }) = failure.filter(|one| one.is_busy())
+        {
+            self.busy = self.check(*api, *error, message.clone()).err();
+        }
     }
 
     pub(crate) fn queue_append(&mut self, batch: Bytes) -> Result<(), ClientError> {
@@ -93,6 +135,15 @@ impl Session {
         self.must_serve_keys(|| true)?;
         let topic = self.topic.clone();
         self.transport.queue(&GetKeyRequest { topic, key }.into())
+    }
+
+    pub(crate) fn get_result(
+        &mut self,
+        mut found: GetKeyResponse,
+    ) -> Result<GetKeyResponse, ClientError> {
+        self.check(ApiKey::GetKey, found.error_code, found.error_message.take())?;
+        self.committed = self.committed.max(found.latest);
+        Ok(found)
     }
 
     fn must_serve_keys(&self, is_needed: impl FnOnce() -> bool) -> Result<(), ClientError> {
@@ -127,34 +178,43 @@ impl Session {
         .into()
     }
 
-    pub(crate) fn produce_ack(&self, response: ProduceResponse) -> Result<ProduceAck, ClientError> {
+    pub(crate) fn produce_ack(
+        &mut self,
+        response: ProduceResponse,
+    ) -> Result<ProduceAck, ClientError> {
         let api = ApiKey::Produce;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partition_responses.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;
+        // A refusal has the base offset -1, or a committed one if the producer was forgotten.
+        self.committed = self.committed.max(partition.base_offset);
         self.check(api, partition.error_code, partition.error_message)?;
         Ok(ProduceAck {
             base_offset: partition.base_offset,
         })
     }
 
-    /// Fetches records. For a list or watch, `keys` holds the offset from which tombstones are
-    /// required, and the key filter. Also returns the offset that the server has filtered up to, or
-    /// -1.
-    pub(crate) async fn fetch(
-        &mut self,
-        from: Offset,
-        max_wait_ms: i32,
-        max_bytes: i32,
-        keys: Option<(Offset, KeyFilter)>,
-    ) -> Result<(FetchResult, Offset), ClientError> {
-        self.must_serve_keys(|| keys.is_some())?;
-        let (tombstones_from, key_filter) = keys.unwrap_or((Offset(-1), KeyFilter::default()));
+    pub(crate) async fn fetch(&mut self, spec: &FetchSpec) -> Result<Fetched, ClientError> {
+        self.queue_fetch(spec)?;
+        let wait = Duration::from_millis(spec.max_wait_ms.max(0).unsigned_abs().into());
+        let response = self.response(wait).await?;
+        self.fetch_result(response)
+    }
+
+    pub(crate) fn queue_fetch(&mut self, spec: &FetchSpec) -> Result<(), ClientError> {
+        let FetchSpec {
+            from,
+            max_wait_ms,
+            max_bytes,
+            tombstones_from,
+            filter,
+        } = spec.clone();
+        self.must_serve_keys(|| tombstones_from.is_some())?;
         let partition = FetchPartition {
             fetch_offset: from,
             partition_max_bytes: max_bytes,
-            tombstones_from,
-            key_filter,
+            tombstones_from: tombstones_from.map_or(Offset(-1), |needed| needed.max(from)),
+            key_filter: filter,
             ..Default::default()
         };
         let topic = FetchTopic {
@@ -169,28 +229,35 @@ impl Session {
             topics: vec![topic],
             ..Default::default()
         };
-        let wait = Duration::from_millis(max_wait_ms.max(0).unsigned_abs().into());
-        let response = self.read(request, wait).await?;
-        self.fetch_result(response)
+        self.transport.queue(&request.into())
     }
 
-    fn fetch_result(&self, response: FetchResponse) -> Result<(FetchResult, Offset), ClientError> {
+    pub(crate) fn fetch_result(&mut self, response: FetchResponse) -> Result<Fetched, ClientError> {
         let api = ApiKey::Fetch;
         self.check(api, response.error_code, None)?;
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;
         self.check(api, partition.error_code, None)?;
-        let fetched = FetchResult {
+        self.committed = self.committed.max(partition.high_watermark);
+        let result = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
             high_watermark: partition.high_watermark,
             log_start: partition.log_start_offset,
         };
-        Ok((fetched, partition.next_offset))
+        Ok(Fetched {
+            result,
+            filtered_end: partition.next_offset,
+        })
     }
 
     pub(crate) async fn list_offsets(&mut self, spec: OffsetSpec) -> Result<Offset, ClientError> {
-        let api = ApiKey::ListOffsets;
+        self.queue_list_offsets(spec)?;
+        let response = self.response(Duration::ZERO).await?;
+        self.listed_offset(response)
+    }
+
+    pub(crate) fn queue_list_offsets(&mut self, spec: OffsetSpec) -> Result<(), ClientError> {
         let partition = ListOffsetsPartition {
             timestamp: match spec {
                 OffsetSpec::Earliest => EARLIEST_TIMESTAMP,
@@ -208,7 +275,14 @@ impl Session {
             topics: vec![topic],
             ..Default::default()
         };
-        let response: ListOffsetsResponse = self.read(request, Duration::ZERO).await?;
+        self.transport.queue(&request.into())
+    }
+
+    pub(crate) fn listed_offset(
+        &self,
+        response: ListOffsetsResponse,
+    ) -> Result<Offset, ClientError> {
+        let api = ApiKey::ListOffsets;
         let topic = response.topics.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;

@@ -4,12 +4,20 @@
 //! 32). They can also move between threads, and leave no operation in the kernel when a call is
 //! cancelled.
 
+use socket2::SockRef;
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll};
+use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::runtime::{Handle, Id};
+
+/// Maximum number of bytes that wait in the kernel to be sent. The client cannot see those bytes
+/// leave, so on a slow link more of them would look like a silent server.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// A TCP connection that can migrate between tokio runtimes.
 pub(crate) struct Stream {
@@ -23,19 +31,37 @@ impl Stream {
         let socket = TcpStream::connect(address).await?;
         // Requests are small and latency-sensitive, so disable Nagle's algorithm.
         socket.set_nodelay(true)?;
+        // Some sandboxes lack this option, which only refines timeouts.
+        let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let home = Handle::current().id();
         Ok(Self { socket, home })
     }
 
-    pub(crate) async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn poll_write(&mut self, cx: &mut Context, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.move_here()?;
-        self.socket.write_all(bytes).await
+        Pin::new(&mut self.socket).poll_write(cx, bytes)
     }
 
     /// Reads into the spare capacity of `buffer`. Returns 0 at the end of the stream.
-    pub(crate) async fn read(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
+    pub(crate) fn poll_read(
+        &mut self,
+        cx: &mut Context,
+        buffer: &mut Vec<u8>,
+    ) -> Poll<io::Result<usize>> {
         self.move_here()?;
-        self.socket.read_buf(buffer).await
+        pin!(self.socket.read_buf(buffer)).poll(cx)
+    }
+
+    /// Asks the kernel whether the server has closed the connection.
+    pub(crate) fn is_closed(&self) -> bool {
+        match SockRef::from(&self.socket).peek(&mut [MaybeUninit::uninit()]) {
+            Ok(count) => count == 0,
+            Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+        }
+    }
+
+    pub(crate) fn is_local(&self) -> bool {
+        self.home == Handle::current().id()
     }
 
     /// Re-registers the socket with the current runtime if the runtime has changed.

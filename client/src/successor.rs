@@ -6,10 +6,12 @@
 
 use crate::error::{Address, ClientError};
 use crate::leader::{self, Cluster};
+use crate::task::lock;
 use crate::transport::{Dialer, Transport};
 use quorate_wire::ListenerKind;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::Mutex;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -23,6 +25,9 @@ const PAUSE: Duration = Duration::from_millis(15);
 
 /// Timeout for polling a node, and the backoff after a failed connect.
 const LIMIT: Duration = Duration::from_secs(2);
+
+/// The time after which an unused connection to another node is closed.
+const UNUSED: Duration = Duration::from_secs(5);
 
 const NODES_MAX: usize = 8;
 
@@ -40,6 +45,9 @@ pub(crate) fn poll_any<F: Future>(
     Poll::Pending
 }
 
+/// A connection to another node, with the time of its last use.
+type Cached = Mutex<Option<(Instant, Transport)>>;
+
 /// The state needed to ask other nodes whether the current leader has been replaced.
 pub(crate) struct Successor {
     dialer: Dialer,
@@ -50,9 +58,9 @@ pub(crate) struct Successor {
     leader: Address,
     /// The other nodes. Their connections are cached so that a busy leader does not cause a flood
     /// of logins.
-    others: Vec<(Address, Option<Transport>)>,
+    others: Vec<(Address, Cached)>,
     /// The node that reported a newer leader.
-    pub(crate) named_by: Option<Address>,
+    named_by: Mutex<Option<Address>>,
 }
 
 impl Successor {
@@ -73,7 +81,9 @@ impl Successor {
             .iter()
             .filter(|(id, _)| *id != cluster.leader_id)
             .take(NODES_MAX);
-        let others = others.map(|(_, address)| (address.clone(), None)).collect();
+        let others = others
+            .map(|(_, address)| (address.clone(), Cached::default()))
+            .collect();
         Self {
             dialer,
             kind,
@@ -81,14 +91,24 @@ impl Successor {
             cluster,
             leader,
             others,
-            named_by: None,
+            named_by: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn named_by(&self) -> Option<Address> {
+        lock(&self.named_by).clone()
+    }
+
+    pub(crate) fn close_unused(&self) {
+        for (_, cached) in &self.others {
+            lock(cached).take_if(|(used, _)| used.elapsed() >= UNUSED);
         }
     }
 
     /// Runs `work`, but aborts it if a newer leader is discovered. The search is delayed by `wait`,
     /// the request's long-poll time.
     pub(crate) async fn unless_found<T>(
-        &mut self,
+        &self,
         wait: Duration,
         work: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
@@ -102,24 +122,27 @@ impl Successor {
 
     /// Waits for `delay`, then polls the other nodes until one reports a newer leader. Returns the
     /// timeout error with which pending calls should fail.
-    pub(crate) async fn find(&mut self, delay: Duration) -> ClientError {
+    pub(crate) async fn find(&self, delay: Duration) -> ClientError {
         sleep(delay).await;
         let began = Instant::now();
         let (dialer, kind, topic, old) = (&self.dialer, self.kind, &self.topic, &self.cluster);
         let mut questions = Vec::new();
-        for (address, kept) in &mut self.others {
+        for (address, kept) in &self.others {
             questions.push(Box::pin(async move {
                 loop {
-                    let (mut pause, open) = (LIMIT.min(PAUSE + began.elapsed() / 10), kept.take());
+                    let (mut pause, open) =
+                        (LIMIT.min(PAUSE + began.elapsed() / 10), lock(kept).take());
                     let transport = match open {
-                        Some(open) => Ok(open),
+                        Some((_, open)) => Ok(open),
                         None => Transport::connect(address, dialer, LIMIT).await,
                     };
                     match transport {
                         Ok(mut transport) => {
                             match leader::ask(&mut transport, kind, topic, LIMIT).await {
                                 Ok(new) if succeeds(&new, old) => return address.clone(),
-                                Ok(_) | Err(ClientError::Server { .. }) => *kept = Some(transport),
+                                Ok(_) | Err(ClientError::Server { .. }) => {
+                                    *lock(kept) = Some((Instant::now(), transport))
+                                }
                                 Err(_) => {}
                             }
                         }
@@ -129,7 +152,8 @@ impl Successor {
                 }
             }));
         }
-        self.named_by = Some(poll_fn(|cx| poll_any(&mut questions, cx)).await);
+        let informant = poll_fn(|cx| poll_any(&mut questions, cx)).await;
+        *lock(&self.named_by) = Some(informant);
         let waited_ms = (delay + began.elapsed()).as_millis();
         ClientError::Timeout {
             address: self.leader.clone(),

@@ -1,15 +1,20 @@
 //! Drives the `Outbound` state machine over a TCP socket, with optional TLS.
 //!
-//! A connection must be dropped after any error or cancellation, because bytes may have been lost.
+//! A connection must be dropped after any error. A cancelled call loses no bytes, but its response
+//! must be read before the connection is used again.
 
 use crate::error::{Address, ClientError};
 use crate::lookup::Lookups;
-use crate::outbound::Outbound;
+use crate::outbound::{Outbound, SOFTWARE_NAME, SOFTWARE_VERSION};
 use crate::stream::Stream;
+use quorate_raft::Offset;
 use quorate_security::{Channel, ClientSecurity, SecurityError};
+use quorate_wire::api_versions::ApiVersionsRequest;
+use quorate_wire::hints::ClientHints;
 use quorate_wire::{ApiKey, ApiRequest, ApiResponse};
-use std::future::Future;
+use std::future::poll_fn;
 use std::io;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -32,6 +37,9 @@ pub(crate) struct Transport {
     protocol: Outbound,
     /// The time at which to reconnect because the SASL session is about to expire.
     ends: Option<Instant>,
+    hints: ClientHints,
+    /// The buffer that the socket has not taken completely, and the number of bytes that it has.
+    blocked: Option<(Vec<u8>, usize)>,
     receive_buffer: Vec<u8>,
     next_correlation_id: i32,
 }
@@ -62,6 +70,8 @@ impl Transport {
                 channel: channel.map_err(|error| refused(address, error))?,
                 protocol: Outbound::new(client_id).with_login(security.login()),
                 ends: None,
+                hints: ClientHints::default(),
+                blocked: None,
                 receive_buffer: Vec::with_capacity(RECEIVE_BYTES),
                 next_correlation_id: 1,
             };
@@ -81,6 +91,41 @@ impl Transport {
         self.ends.is_some_and(|end| Instant::now() >= end)
     }
 
+    pub(crate) fn hints(&self) -> &ClientHints {
+        &self.hints
+    }
+
+    /// Asks for the hints that the server has withheld before the login.
+    pub(crate) async fn complete_hints(&mut self, limit: Duration) -> Result<(), ClientError> {
+        if self.security.user().is_some() && self.hints.committed == Some(Offset(0)) {
+            let request = ApiVersionsRequest {
+                client_software_name: SOFTWARE_NAME.to_owned(),
+                client_software_version: SOFTWARE_VERSION.to_owned(),
+                ..ApiVersionsRequest::default()
+            };
+            self.hints = ClientHints::of(&self.call(request, limit).await?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.stream.is_closed()
+    }
+
+    /// Returns whether the socket is registered with the current runtime.
+    pub(crate) fn is_local(&self) -> bool {
+        self.stream.is_local()
+    }
+
+    pub(crate) fn awaits_response(&self) -> bool {
+        self.protocol.requests_in_flight() > 0
+    }
+
+    /// Returns whether a response has been partly received.
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.protocol.is_receiving()
+    }
+
     /// Returns the server's address.
     pub(crate) fn address(&self) -> &Address {
         &self.address
@@ -96,7 +141,7 @@ impl Transport {
         self.answer(limit).await
     }
 
-    /// Queues a request for the next [`Transport::answer`] or flush to send.
+    /// Queues a request for [`Transport::poll_progress`] to send.
     pub(crate) fn queue(&mut self, request: &ApiRequest) -> Result<(), ClientError> {
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
@@ -108,7 +153,8 @@ impl Transport {
             })
     }
 
-    /// Sends the queued requests and waits for the response to the oldest one.
+    /// Sends the queued requests and waits for the response to the oldest one. `limit` bounds each
+    /// period of silence, not the whole transfer.
     ///
     /// # Panics
     /// Panics if `R` is not that request's response type.
@@ -116,8 +162,13 @@ impl Transport {
         &mut self,
         limit: Duration,
     ) -> Result<R, ClientError> {
-        let address = self.address.clone();
-        let response = within(limit, &address, self.await_response()).await?;
+        let response = loop {
+            if let Some(response) = self.next_response()? {
+                break response;
+            }
+            let progress = tokio::time::timeout(limit, poll_fn(|cx| self.poll_progress(cx))).await;
+            progress.map_err(|_| self.timeout(limit))??;
+        };
         match R::try_from(response) {
             Ok(response) => Ok(response),
             Err(_) => panic!("the caller waits for an answer to something else"),
@@ -128,43 +179,31 @@ impl Transport {
         self.protocol.version_of(api).is_some()
     }
 
-    /// Sends the queued requests.
-    pub(crate) async fn flush(&mut self, limit: Duration) -> Result<(), ClientError> {
-        let sent = tokio::time::timeout(limit, self.send()).await;
-        sent.unwrap_or_else(|_| {
-            Err(ClientError::Timeout {
-                address: self.address.clone(),
-                limit,
-            })
-        })
-    }
-
     /// Returns the response to the oldest request, if it has arrived.
     pub(crate) fn next_response(&mut self) -> Result<Option<ApiResponse>, ClientError> {
-        let next = self.protocol.next_response();
-        Ok(next
-            .map_err(|error| self.protocol_fault(error))?
-            .map(|(_, response)| response))
+        let next = self
+            .protocol
+            .next_response()
+            .map_err(|error| self.protocol_fault(error))?;
+        Ok(next.map(|(_, response)| {
+            // The server has admitted this client after all.
+            self.hints.notice = None;
+            response
+        }))
     }
 
     async fn negotiate(&mut self) -> Result<(), ClientError> {
         while !self.protocol.is_ready() {
-            self.send().await?;
-            self.receive().await?;
+            poll_fn(|cx| self.poll_progress(cx)).await?;
             let early = self.next_response()?;
             assert!(early.is_none(), "nothing was asked yet");
+            self.hints = self
+                .protocol
+                .peer_versions()
+                .map(ClientHints::of)
+                .unwrap_or_default();
         }
         Ok(())
-    }
-
-    async fn await_response(&mut self) -> Result<ApiResponse, ClientError> {
-        self.send().await?;
-        loop {
-            if let Some(response) = self.next_response()? {
-                return Ok(response);
-            }
-            self.receive().await?;
-        }
     }
 
     /// Checks that the server is still trusted, since a node can reload its trust store. A failure
@@ -174,20 +213,48 @@ impl Transport {
         trusted.map_err(|error| self.disconnected(io::Error::other(error)))
     }
 
-    async fn send(&mut self) -> Result<(), ClientError> {
-        self.check_trust()?;
-        while let Some(output) = self.channel.take_output(&mut self.protocol) {
-            let result = self.stream.write_all(&output).await;
-            self.channel.recycle(output, &mut self.protocol);
-            result.map_err(|error| self.disconnected(error))?;
+    /// Sends queued requests and receives, until the server shows a sign of life: it sends some
+    /// bytes, or it accepts some after the socket was full.
+    pub(crate) fn poll_progress(&mut self, cx: &mut Context) -> Poll<Result<(), ClientError>> {
+        let is_unblocked = self.send(cx)?;
+        match self.poll_receive(cx) {
+            Poll::Pending if is_unblocked => Poll::Ready(Ok(())),
+            received => received,
         }
-        Ok(())
     }
 
-    /// Reads from the socket once. This method is cancel-safe.
-    pub(crate) async fn receive(&mut self) -> Result<(), ClientError> {
+    /// Writes as much as the socket takes. Returns whether a blocked write has made progress.
+    fn send(&mut self, cx: &mut Context) -> Result<bool, ClientError> {
+        self.check_trust()?;
+        let (was_blocked, mut has_written) = (self.blocked.is_some(), false);
+        while let Some((output, mut sent)) = self.next_output() {
+            while sent < output.len() {
+                let Poll::Ready(written) = self.stream.poll_write(cx, &output[sent..]) else {
+                    self.blocked = Some((output, sent));
+                    return Ok(was_blocked && has_written);
+                };
+                sent += written.map_err(|error| self.disconnected(error))?;
+                has_written = true;
+            }
+            self.channel.recycle(output, &mut self.protocol);
+        }
+        Ok(was_blocked)
+    }
+
+    fn next_output(&mut self) -> Option<(Vec<u8>, usize)> {
+        self.blocked
+            .take()
+            .or_else(|| Some((self.channel.take_output(&mut self.protocol)?, 0)))
+    }
+
+    fn poll_receive(&mut self, cx: &mut Context) -> Poll<Result<(), ClientError>> {
         self.receive_buffer.clear();
-        match self.stream.read(&mut self.receive_buffer).await {
+        let result = ready!(self.stream.poll_read(cx, &mut self.receive_buffer));
+        Poll::Ready(self.on_received(result))
+    }
+
+    fn on_received(&mut self, result: io::Result<usize>) -> Result<(), ClientError> {
+        match result {
             Ok(0) if !self.channel.is_open() => {
                 let words = "it ended the TLS handshake. Check that its listener is encrypted, and \
                              that the node is not locked";
@@ -205,7 +272,18 @@ impl Transport {
         }
     }
 
+    pub(crate) fn timeout(&self, limit: Duration) -> ClientError {
+        ClientError::Timeout {
+            address: self.address.clone(),
+            limit,
+        }
+    }
+
     fn disconnected(&self, error: io::Error) -> ClientError {
+        let error = match &self.hints.notice {
+            Some(reason) => io::Error::new(io::ErrorKind::ConnectionRefused, reason.clone()),
+            None => error,
+        };
         ClientError::Disconnected {
             address: self.address.clone(),
             error,

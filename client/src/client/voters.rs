@@ -101,9 +101,8 @@ impl Client {
     }
 
     fn refuse(&self, api: ApiKey, error: ErrorCode, message: &str) -> ClientError {
-        let address = self.leader_address().or(self.bootstrap.first());
         ClientError::Server {
-            address: address.expect("a client has an address").clone(),
+            address: self.connector.discovery.likely_leader(),
             api,
             error,
             message: Some(message.to_owned()),

@@ -10,15 +10,22 @@ HEARTBEAT = "controller/heartbeat"
 TIMEOUT_SECONDS = 2
 
 
+def has_heartbeat(reader):
+    """Waits for a heartbeat. Time in which a read waits for the quorum does not count."""
+    heartbeat = reader.get(HEARTBEAT)
+    for _ in range(10):
+        time.sleep(TIMEOUT_SECONDS / 10)
+        if reader.get(HEARTBEAT) != heartbeat:
+            return True
+    return False
+
+
 def campaign(reader, writer, name):
     """Takes the lock when it is free, or when the heartbeats stop. Returns the fencing token."""
     while True:
         lock = reader.get(LOCK)
-        if lock:
-            heartbeat = reader.get(HEARTBEAT)
-            time.sleep(TIMEOUT_SECONDS)
-            if reader.get(HEARTBEAT) != heartbeat:
-                continue
+        if lock and has_heartbeat(reader):
+            continue
         if (token := writer.put(LOCK, name, unchanged(lock))) is not None:
             return token
 

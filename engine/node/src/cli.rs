@@ -103,7 +103,7 @@ fn run(command: Command, logging: VoterLogging) -> Result<(), Failure> {
         Command::Quorum(QuorumCommand::Policy(args)) => policy::run(&args),
         Command::Recover(args) => return recover::run(&args),
         Command::Key(command) => return keys::run(&command),
-        Command::Append(args) => append::run(args),
+        Command::Append(args) => return append::run(args),
         Command::Tail(args) => tail::run(args),
         Command::Checkpoint(args) => checkpoint::run(args),
         Command::Snapshot(SnapshotCommand::Save(args)) => return snapshot::save(&args),

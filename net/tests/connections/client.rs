@@ -254,8 +254,7 @@ fn giving_up_names_the_address_and_the_last_failure() {
         .connect();
     let error = run(connecting)
         .expect("io_uring works")
-        .err()
-        .expect("nobody is there");
+        .expect_err("nobody is there");
     let text = error.to_string();
     let expected = format!("cannot connect to 127.0.0.1:{port}: Connection refused");
     assert!(
@@ -281,8 +280,7 @@ fn election_without_end_is_told_as_such() {
         .connect();
     let error = run(connecting)
         .expect("io_uring works")
-        .err()
-        .expect("no leader");
+        .expect_err("no leader");
     assert!(error.to_string().contains("knows no leader"), "{error}");
 }
 
@@ -301,8 +299,7 @@ fn silent_server_costs_no_more_than_the_time_allowed() {
         .connect();
     let error = run(connecting)
         .expect("io_uring works")
-        .err()
-        .expect("silence");
+        .expect_err("silence");
     assert!(
         error.to_string().contains("did not respond within"),
         "{error}"
@@ -314,7 +311,6 @@ fn no_bootstrap_address_is_an_error_of_its_own() {
     let connecting = Client::connect(&[], ListenerKind::Client);
     let error = run(connecting)
         .expect("io_uring works")
-        .err()
-        .expect("nowhere to go");
+        .expect_err("nowhere to go");
     assert!(matches!(error, ClientError::NoBootstrap), "{error}");
 }

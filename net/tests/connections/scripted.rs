@@ -22,6 +22,7 @@ use quorate_wire::{ApiRequest, ApiResponse, ListenerKind, Uuid};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -61,23 +62,27 @@ impl Port {
         rustix::net::listen(&self.0, 0).expect("a socket that listens");
     }
 
-    /// Spawns a thread that serves one connection at a time, passing every request except
+    /// Serves each connection on a thread of its own, passing every request except
     /// ApiVersions to `script`. The returned channel receives each such request before its response
     /// is sent.
     pub fn serve(
         self,
         kind: ListenerKind,
-        mut script: impl FnMut(&ApiRequest) -> Reply + Send + 'static,
+        script: impl FnMut(&ApiRequest) -> Reply + Send + 'static,
     ) -> Receiver<ApiRequest> {
         let (told, requests) = channel();
+        let script = Arc::new(Mutex::new(script));
         thread::spawn(move || {
             for stream in self.0.incoming() {
-                let mut on_request = |request: ApiRequest| {
-                    let reply = script(&request);
+                let (script, told) = (Arc::clone(&script), told.clone());
+                let mut on_request = move |request: ApiRequest| {
+                    let reply = script.lock().expect("no script panics")(&request);
                     let _ = told.send(request);
                     reply
                 };
-                serve_one(stream.expect("a connection"), kind, &mut on_request);
+                thread::spawn(move || {
+                    serve_one(stream.expect("a connection"), kind, &mut on_request)
+                });
             }
         });
         requests

@@ -1,61 +1,56 @@
 //! `quorate append`, which commits each line of standard input as a record.
 //!
-//! A thread reads lines into a bounded channel. The lines waiting there are pipelined to the
-//! leader, one batch per line. Each offset is printed only after its record has committed.
+//! A thread reads lines into a bounded channel. The lines waiting there are appended concurrently,
+//! so the client merges them in order. Each offset is printed only after its record has committed.
 
 use super::CliError;
 use super::args::{Addresses, AppendArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
+use super::error::Failure;
 use super::output::Output;
 use bytes::Bytes;
-use quorate_client as client;
-use quorate_client::{Client, ClientOptions, Search};
+use futures_util::FutureExt;
+use futures_util::stream::{FuturesOrdered, StreamExt};
+use quorate_client::{Client, KeyError};
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
 use quorate_raft::Offset;
 use quorate_wire::ListenerKind;
-use std::io::{self, BufRead, Read};
+use std::collections::VecDeque;
+use std::io::{self, BufRead, BufReader, Read};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The maximum number of lines in flight. More would only queue at the leader.
-const LINES_IN_FLIGHT_MAX: usize = 32;
+/// The bounds on the number of lines that are appended at once.
+const BURST_LINES_MIN: usize = 32;
+const BURST_LINES_MAX: usize = 4096;
+
+/// The time that a burst should take at most, so that no line reaches its deadline while it waits
+/// behind others.
+const BURST_TIME: Duration = Duration::from_millis(500);
+
+/// The number of reads from standard input that may wait to be appended.
+const CHUNKS_MAX: usize = 32;
+
+/// The lines that one read from standard input has completed.
+type Chunk = io::Result<Vec<Vec<u8>>>;
 
 /// Appends until standard input ends.
-pub(super) fn run(args: AppendArgs) -> Result<(), CliError> {
-    let lines = read_lines()?;
-    run_on_quorum(async |search| append(&args, &lines, search).await)
-        .map_err(|error| error.if_unknown("Lines without a printed offset may be committed or not"))
-}
-
-async fn append(
-    args: &AppendArgs,
-    lines: &Receiver<io::Result<Vec<u8>>>,
-    search: Search,
-) -> Result<(), CliError> {
+pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
+    let mut input = Input::from_stdin()?;
     let Addresses(bootstrap) = &args.quorum.servers()?;
-    let options = ClientOptions {
-        batches_in_flight_max: LINES_IN_FLIGHT_MAX,
-        ..options(&args.quorum.topic)
-    };
-    let client = connect(bootstrap, ListenerKind::Client, options, search).await?;
-    let mut appender = Appender {
-        client,
-        key: args.key.as_deref().map(str::as_bytes),
-        out: Some(Output::new()),
-    };
-    if args.atomic {
-        return appender.append_all(lines).await;
-    }
-    let mut line = 1;
-    loop {
-        let burst = next_burst(lines)?;
-        if burst.is_empty() {
-            return Ok(());
-        }
-        appender.append_each(&burst, line).await?;
-        line += burst.len();
-    }
+    run_on_quorum(async |search| {
+        let options = options(&args.quorum.topic);
+        let mut appender = Appender {
+            client: connect(bootstrap, ListenerKind::Client, options, search).await?,
+            key: args.key.as_deref().map(str::as_bytes),
+            out: Some(Output::new()),
+        };
+        Ok(match args.atomic {
+            true => appender.append_atomically(&mut input).await,
+            false => appender.append_in_bursts(&mut input).await,
+        })
+    })?
 }
 
 struct Appender<'a> {
@@ -65,45 +60,86 @@ struct Appender<'a> {
 }
 
 impl Appender<'_> {
-    /// Commits each line as a separate batch, with pipelining. `first` is the first line's number,
-    /// for error messages.
-    async fn append_each(&mut self, lines: &[Vec<u8>], first: usize) -> Result<(), CliError> {
-        let now_ms = unix_ms();
-        let mut batches = Vec::with_capacity(lines.len());
-        for (line, number) in lines.iter().zip(first..) {
-            batches.push(batch(self.key, std::slice::from_ref(line), now_ms, number)?);
+    async fn append_in_bursts(&mut self, input: &mut Input) -> Result<(), Failure> {
+        let (mut line, mut lines_max) = (1, BURST_LINES_MIN);
+        loop {
+            let (burst, began) = (input.next_burst(lines_max)?, now());
+            if burst.is_empty() {
+                return Ok(());
+            }
+            self.append_each(&burst, line).await?;
+            line += burst.len();
+            lines_max = match began.elapsed() < BURST_TIME {
+                true => 2 * burst.len(),
+                false => burst.len() / 2,
+            }
+            .clamp(BURST_LINES_MIN, BURST_LINES_MAX);
         }
-        let sent = now();
-        let out = &mut self.out;
-        let on_ack =
-            |_, ack: client::ProduceAck| print_offset(out, ack.base_offset, sent.elapsed());
-        Ok(self.client.produce_many(&batches, on_ack).await?)
+    }
+
+    /// Appends each line in a call of its own. `first` is the first line's number, for error
+    /// messages.
+    async fn append_each(&mut self, lines: &[Vec<u8>], first: usize) -> Result<(), Failure> {
+        let (now_ms, sent) = (unix_ms(), now());
+        // The futures are first polled in this order, which is the order of their records.
+        let mut appends = FuturesOrdered::new();
+        for (line, number) in lines.iter().zip(first..) {
+            let batch = batch(self.key, std::slice::from_ref(line), now_ms, number)?;
+            appends.push_back(
+                self.client
+                    .append(batch)
+                    .map(move |result| (number, result)),
+            );
+        }
+        while let Some((number, result)) = appends.next().await {
+            let offset = result.map_err(|error| failure(&error, number, !appends.is_empty()))?;
+            print_offset(&mut self.out, offset, sent.elapsed());
+        }
+        Ok(())
     }
 
     /// Commits all lines as one batch.
-    async fn append_all(&mut self, lines: &Receiver<io::Result<Vec<u8>>>) -> Result<(), CliError> {
-        let mut all = Vec::new();
-        let mut size = 0;
-        while let Ok(line) = lines.recv() {
-            let line = line?;
+    async fn append_atomically(&mut self, input: &mut Input) -> Result<(), Failure> {
+        let (mut all, mut size) = (Vec::new(), 0);
+        while let Some(line) = input.next_burst(1)?.pop() {
             size += line.len();
             if size > BATCH_BYTES_MAX {
-                return Err(CliError::BatchTooLarge);
+                return Err(CliError::BatchTooLarge.into());
             }
             all.push(line);
         }
         if all.is_empty() {
             return Ok(());
         }
-        let batch = batch(self.key, &all, unix_ms(), 1)?;
-        let sent = now();
-        let Offset(base) = self.client.produce(batch).await?.base_offset;
+        let (batch, sent) = (batch(self.key, &all, unix_ms(), 1)?, now());
+        let base = self
+            .client
+            .append(batch)
+            .await
+            .map_err(|error| failure(&error, 1, false))?;
         let elapsed = sent.elapsed();
-        for (_, offset) in all.iter().zip(base..) {
-            print_offset(&mut self.out, Offset(offset), elapsed);
+        for index in 0..all.len() {
+            print_offset(&mut self.out, base + index as i64, elapsed);
         }
         Ok(())
     }
+}
+
+/// Explains why the command stops at line `number`. `has_more` says whether later lines are under
+/// way.
+fn failure(error: &KeyError, number: usize, has_more: bool) -> Failure {
+    let (cause, is_unknown) = match error {
+        KeyError::Unknown(cause) => (cause.to_string(), true),
+        other => (other.to_string(), has_more),
+    };
+    let outcome = match is_unknown {
+        true => "Lines without a printed offset may be committed or not",
+        false => "Lines without a printed offset are not committed",
+    };
+    let cause = cause.trim_end_matches('.');
+    Failure::Refused(format!(
+        "{cause}. The append stopped at line {number}. {outcome}"
+    ))
 }
 
 /// Builds a batch with one record per line. `number` is the first line's number, for error
@@ -144,40 +180,65 @@ fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) 
     }
 }
 
-/// Blocks for one line, then also takes those already queued. Returns an empty vector at the end of
-/// the input.
-fn next_burst(lines: &Receiver<io::Result<Vec<u8>>>) -> io::Result<Vec<Vec<u8>>> {
-    let Ok(first) = lines.recv() else {
-        return Ok(Vec::new());
-    };
-    let rest = lines.try_iter().take(LINES_IN_FLIGHT_MAX - 1);
-    std::iter::once(first).chain(rest).collect()
+/// The lines that a thread reads from standard input.
+struct Input {
+    chunks: Receiver<Chunk>,
+    lines: VecDeque<Vec<u8>>,
 }
 
-/// Spawns a thread that sends the lines of standard input to the returned channel.
-fn read_lines() -> io::Result<Receiver<io::Result<Vec<u8>>>> {
-    let (sender, lines) = sync_channel(LINES_IN_FLIGHT_MAX);
-    let read = move || send_lines(&mut io::stdin().lock(), &sender);
-    thread::Builder::new()
-        .name("append-input".into())
-        .spawn(read)?;
-    Ok(lines)
+impl Input {
+    fn from_stdin() -> io::Result<Self> {
+        let (sender, chunks) = sync_channel(CHUNKS_MAX);
+        let read = move || send_lines(io::stdin().lock(), &sender);
+        thread::Builder::new()
+            .name("append-input".into())
+            .spawn(read)?;
+        Ok(Self {
+            chunks,
+            lines: VecDeque::new(),
+        })
+    }
+
+    /// Blocks for one line, then also takes those already read. Returns an empty vector at the end
+    /// of the input.
+    fn next_burst(&mut self, lines_max: usize) -> Chunk {
+        if self.lines.is_empty()
+            && let Ok(chunk) = self.chunks.recv()
+        {
+            self.lines.extend(chunk?);
+        }
+        let mut ready = self.chunks.try_iter().take(CHUNKS_MAX);
+        while self.lines.len() < lines_max
+            && let Some(chunk) = ready.next()
+        {
+            self.lines.extend(chunk?);
+        }
+        Ok(self
+            .lines
+            .drain(..lines_max.min(self.lines.len()))
+            .collect())
+    }
 }
 
-fn send_lines(input: &mut impl BufRead, lines: &SyncSender<io::Result<Vec<u8>>>) {
-    let mut has_warned = false;
+fn send_lines(input: impl Read, chunks: &SyncSender<Chunk>) {
+    let mut input = BufReader::with_capacity(64 << 10, input);
+    let (mut chunk, mut has_warned) = (Vec::new(), false);
     for number in 1u64.. {
-        let line = next_line(input).transpose();
-        let Some(line) = line else { return };
-        if !has_warned && let Some((found, tool)) = line.as_deref().ok().and_then(foreign_text) {
+        let line = match next_line(&mut input) {
+            Ok(Some(line)) => line,
+            Ok(None) => return,
+            Err(error) => return drop(chunks.send(Err(error))),
+        };
+        if !has_warned && let Some((found, tool)) = foreign_text(&line) {
             has_warned = true;
             tracing::warn!(
                 "line {number} of the input has {found}. The records keep these bytes. If the \
                  input is text, convert it with {tool} first"
             );
         }
-        let failed = line.is_err();
-        if lines.send(line).is_err() || failed {
+        chunk.push(line);
+        let may_block = !input.buffer().contains(&b'\n');
+        if may_block && chunks.send(Ok(std::mem::take(&mut chunk))).is_err() {
             return;
         }
     }
@@ -260,15 +321,17 @@ mod tests {
 
     #[test]
     fn a_burst_is_what_is_there() {
-        let (sender, lines) = sync_channel(100);
-        send_lines(&mut &b"1\n2\n3\n"[..], &sender);
-        assert_eq!(next_burst(&lines).unwrap().len(), 3);
-        for _ in 0..LINES_IN_FLIGHT_MAX + 1 {
-            sender.send(Ok(Vec::new())).unwrap();
-        }
-        assert_eq!(next_burst(&lines).unwrap().len(), LINES_IN_FLIGHT_MAX);
-        assert_eq!(next_burst(&lines).unwrap().len(), 1);
+        let (sender, chunks) = sync_channel(100);
+        let mut input = Input {
+            chunks,
+            lines: VecDeque::new(),
+        };
+        send_lines(&b"1\n2\n3"[..], &sender);
+        assert_eq!(input.next_burst(4).unwrap(), [b"1", b"2", b"3"]);
+        send_lines(&[b'\n'; 5][..], &sender);
+        assert_eq!(input.next_burst(4).unwrap().len(), 4);
+        assert_eq!(input.next_burst(4).unwrap().len(), 1);
         drop(sender);
-        assert!(next_burst(&lines).unwrap().is_empty());
+        assert!(input.next_burst(4).unwrap().is_empty());
     }
 }

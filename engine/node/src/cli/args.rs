@@ -476,7 +476,7 @@ pub(super) struct PolicyArgs {
 #[command(after_help = "\
 The command prints a line as soon as its record is committed, which means that a majority of the
 voters has flushed it. From a pipe or a file, it sends several lines at a time. If the leader fails
-meanwhile, each line is still appended once, but their order may change.
+meanwhile, each line is still appended once and in order.
 
 A record has all bytes of its line except the line feed. Convert text from Windows with dos2unix.
 

@@ -1,8 +1,10 @@
 //! Helpers for tests of conditional writes and reads by key, which use `quorate_client`.
 
 use super::{Finished, TestResult, WAIT_LIMIT, format, run, sign};
-use quorate_client::{Bytes, Client, ClientOptions, KeyError, ListenerKind, Offset};
-use quorate_testbed::{CLUSTER_ID, Voters};
+use quorate_client::{
+    Bytes, Client, ClientOptions, KeyError, ListenerKind, LogRecord, Offset, Start,
+};
+use quorate_testbed::{CLUSTER_ID, Network, Voters, Way};
 use std::io::Write as _;
 use std::path::Path;
 
@@ -17,6 +19,44 @@ pub fn set_policy(voters: &Voters, settings: &[&str]) -> Finished {
 pub fn with_conditions(voters: Voters) -> Voters {
     set_policy(&voters, &["conditions=on"]).expect_success();
     voters
+}
+
+/// Starts voters that clients reach through relays, so that a test can drop responses.
+pub fn relayed(mut voters: Voters) -> TestResult<(Voters, Network)> {
+    let network = Network::default();
+    for id in Vec::from_iter(voters.ids()) {
+        let port = voters.free_port(id.try_into()?);
+        network.relay(port, id, voters.port(id))?;
+        voters.set(
+            id,
+            &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
+        )?;
+    }
+    voters.start_all()?;
+    Ok((with_conditions(voters), network))
+}
+
+/// Holds back everything that a voter of [`relayed`] sends to its clients.
+pub fn lose_responses(network: &Network, id: i32) {
+    let cut = Way {
+        is_cut: true,
+        ..Way::default()
+    };
+    network.set_way(id, -1, cut);
+}
+
+/// Reads all records before the one at offset `end`.
+pub async fn records_until(client: &Client, end: Offset) -> TestResult<Vec<LogRecord>> {
+    let (mut records, mut log) = (client.records(Start::Earliest).await?, Vec::new());
+    while let Some(record) = records
+        .next()
+        .await
+        .transpose()?
+        .filter(|one| one.offset < end)
+    {
+        log.push(record);
+    }
+    Ok(log)
 }
 
 /// Connects a client that has all nodes as its bootstrap servers.

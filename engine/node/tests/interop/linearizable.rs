@@ -1,5 +1,5 @@
-//! Uses Porcupine to check that put, get, list, delete and compare-and-set are linearizable on real
-//! nodes.
+//! Uses Porcupine to check that put, get, list, delete, compare-and-set and locks are linearizable
+//! on real nodes.
 
 use crate::common::keys::client_with;
 use crate::common::{
@@ -20,6 +20,10 @@ const CLIENTS: u64 = 8;
 /// The number of read-only clients. They stay connected to a deposed leader, because no blocked
 /// write makes them leave it.
 const READERS: u64 = 2;
+
+/// The number of clients that contend for one lock.
+const CONTENDERS: u64 = 3;
+const LOCK_TTL: Duration = Duration::from_millis(300);
 
 struct History {
     start: Instant,
@@ -51,6 +55,9 @@ impl History {
                 },
             )
             .await?;
+            if number >= CLIENTS - CONTENDERS {
+                clients.spawn(Arc::clone(&history).contend(client.clone()));
+            }
             clients.spawn(Arc::clone(&history).work(client, number));
         }
         Ok((history, clients))
@@ -90,6 +97,39 @@ impl History {
             (call["key"], call["began"]) = (key.into(), began.into());
             self.calls.lock().expect("no panic").push(call);
             tokio::time::sleep(Duration::from_millis(3)).await;
+        }
+    }
+
+    /// Takes and uses a lock, which the model sees as a register that holds the newest token.
+    async fn contend(self: Arc<Self>, client: Client) {
+        for round in (1..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
+            let began = self.now();
+            let lock = client.lock("job", "", LOCK_TTL).await.expect("a leader");
+            let token = lock.token().0;
+            let record = |result: &str, began: i64| {
+                let ended = self.now();
+                let call = json!({
+                    "key": "job", "result": result, "value": token, "began": began, "ended": ended
+                });
+                self.calls.lock().expect("no panic").push(call);
+            };
+            record("locked", began);
+            let fenced = [Write::put("job/work", "").only_if(lock.fence())];
+            // Some owners hold on for longer than the TTL, which needs heartbeats.
+            for _ in 0..[1, 3, 25][round % 3] {
+                let began = self.now();
+                if lock.is_held() {
+                    record("owned", began);
+                }
+                match client.write(&fenced).await {
+                    Ok(_) => record("owned", began),
+                    Err(KeyError::ConditionFailed(_) | KeyError::Unknown(_)) => {}
+                    Err(error) => panic!("{error}"),
+                }
+                tokio::time::sleep(LOCK_TTL / 20).await;
+            }
+            drop(lock);
+            tokio::time::sleep(LOCK_TTL / 5).await;
         }
     }
 
@@ -138,7 +178,8 @@ impl History {
         clients.join_all().await;
         println!(
             "{:?}",
-            ["read", "stored", "refused", "unknown"].map(|result| (result, self.count(result)))
+            ["read", "stored", "refused", "unknown", "locked", "owned"]
+                .map(|result| (result, self.count(result)))
         );
         let calls = json!(*self.calls.lock().expect("no panic")).to_string();
         run(
@@ -217,8 +258,11 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
         }
         voters.wait_until_caught_up(id)?;
     }
-    wait_for("enough refusals and reads", || {
-        (history.count("refused") > 100 && history.count("read") > 100).then_some(())
+    wait_for("enough refusals, reads and locks", || {
+        (history.count("refused") > 100
+            && history.count("read") > 100
+            && history.count("locked") > 10)
+            .then_some(())
     });
     assert_eq!(history.verdict(clients).await, "Ok");
     voters.wait_for_log(2, &["made a snapshot"]);

@@ -148,6 +148,10 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
     let mut heartbeats = client.watch("controller/heartbeat", None).await?;
     tokio::time::timeout(WAIT_LIMIT, heartbeats.next()).await??;
     for record in read_all(&voter.bootstrap()) {
+        // A heartbeat of the Rust client's lock holds the TTL instead of the owner's name.
+        if record.value.as_deref() == Some(b"2000") {
+            continue;
+        }
         let is_of_second = record.value.as_deref() == Some(&lock.value[..]);
         assert_eq!(is_of_second, record.offset >= lock.offset.0, "{record:?}");
     }

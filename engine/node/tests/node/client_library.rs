@@ -8,14 +8,16 @@
 mod example;
 
 use crate::common::{FIRST_OFFSET, TestResult, voter};
-use quorate_client::{Client, ListenerKind, OffsetSpec, run};
+use futures_util::FutureExt;
+use quorate_client::{Client, ListenerKind, OffsetSpec, batch, run};
 use tokio::runtime::Builder;
+use tokio::task::yield_now;
 
 #[test]
 fn documented_program_appends_and_reads_on_every_loop() -> TestResult {
     let voter = voter().start()?;
     let port = voter.port(1);
-    let program = || example::append_and_read("127.0.0.1", port);
+    let program = || async move { example::append_and_read(&format!("127.0.0.1:{port}")).await };
 
     let threads = Builder::new_multi_thread().enable_all().build();
     let threads = threads.expect("a loop");
@@ -35,5 +37,32 @@ fn documented_program_appends_and_reads_on_every_loop() -> TestResult {
         client.list_offsets(OffsetSpec::Latest).await
     });
     assert_eq!(end?.0, FIRST_OFFSET + 3 * 2);
+    Ok(())
+}
+
+#[test]
+fn memory_stays_bounded_while_the_leader_hangs() -> TestResult {
+    let voter = voter().start()?;
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let client = runtime.block_on(quorate_client::connect(voter.bootstrap()))?;
+    let value = vec![7; 200_000];
+    voter.pause(1)?;
+    // Callers abandon 400 MB, and keep waiting with references to 200 MB more.
+    let calls = async {
+        let mut patient = Vec::new();
+        for _ in 0..1000 {
+            let mut put = Box::pin(client.put("patient", &value));
+            assert!((&mut put).now_or_never().is_none());
+            patient.push(put);
+            tokio::select! {
+                biased;
+                _ = client.append(batch([&value])) => {}
+                _ = client.put("hasty", &value) => {}
+                () = yield_now() => {}
+            }
+        }
+    };
+    let peak = allocation_counter::measure(|| runtime.block_on(calls)).bytes_max;
+    assert!(peak < 48 << 20, "{peak} bytes");
     Ok(())
 }

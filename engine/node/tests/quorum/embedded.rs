@@ -50,6 +50,9 @@ fn clients_see_the_commands_and_append_only_admitted_records() {
         "{refused:?}"
     );
     assert_eq!((count(&node), read_all(&client).len()), (2, 2));
+    // A merged batch would be applied as one command.
+    run(&append, &"admitted\n".repeat(100)).expect_success();
+    assert_eq!(count(&node), 102);
     run(
         &format!("quorum|describe|--bootstrap-controller={controller}"),
         "",

@@ -1,7 +1,8 @@
 //! The client's key API under lost responses, failovers, compaction, restores and ACL rules.
 
 use crate::common::keys::{
-    client_of, client_with, failure_of, offset_of, set_policy, with_conditions,
+    client_of, client_with, failure_of, lose_responses, offset_of, relayed, set_policy,
+    with_conditions,
 };
 use crate::common::{
     FailureDetection, Secured, TestResult, WAIT_LIMIT, Way as Login, assert_refused, fixed_voter,
@@ -12,7 +13,7 @@ use quorate_client::{
     Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write, batch,
 };
 use quorate_storage::{FileDisk, read_log_version};
-use quorate_testbed::{Network, Voters, Way};
+use quorate_testbed::Voters;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
@@ -20,30 +21,6 @@ fn wait_for_end(voters: &Voters, end: i64) {
     wait_for("the commits", || {
         (voters.try_leader()?.high_watermark.0 >= end).then_some(())
     });
-}
-
-/// Starts a single voter that clients reach through a relay, so that a test can drop responses.
-fn relayed(mut voter: Voters) -> TestResult<(Voters, Network)> {
-    let network = Network::default();
-    let port = voter.free_port(1);
-    network.relay(port, 1, voter.port(1))?;
-    voter.set(
-        1,
-        &format!("advertised.listeners=CLIENT://127.0.0.1:{port}"),
-    )?;
-    voter.start_all()?;
-    Ok((with_conditions(voter), network))
-}
-
-fn lose_responses(network: &Network) {
-    network.set_way(
-        1,
-        -1,
-        Way {
-            is_cut: true,
-            ..Way::default()
-        },
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -55,7 +32,7 @@ async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() 
         let client = client.clone();
         tokio::spawn(async move { client.write(&[write]).await })
     };
-    lose_responses(&network);
+    lose_responses(&network, 1);
     let refused = write(Write::put("lock", "second").only_if(Condition::Absent));
     wait_for_end(&voter, taken.0 + 2);
     // After these writes, evaluating any condition again would give the opposite result.
@@ -167,6 +144,8 @@ async fn write_without_a_majority_is_unknown_and_an_unsent_one_has_failed() -> T
         Err(KeyError::Unknown(_))
     ));
     voters.kill(leader)?;
+    // The kernel may close the node's sockets after its exit. This read waits for that.
+    assert!(unused.get("a").await.is_err());
     assert!(matches!(
         unused.put("a", "3").await,
         Err(KeyError::Failed(_))
@@ -317,7 +296,7 @@ async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> Tes
     let first = client.put("first", "").await?;
     let dir = scratch_dir();
     save(&voter, &dir.path().join("backup"));
-    lose_responses(&network);
+    lose_responses(&network, 1);
     let write = tokio::spawn(async move { client.put("second", "").await });
     wait_for_end(&voter, first.0 + 2);
     restore(&mut voter, &dir.path().join("backup"))?;

@@ -5,6 +5,9 @@
 mod addresses;
 mod addresses_of_commands;
 mod all_killed;
+mod client_faults;
+mod client_locks;
+mod client_pipeline;
 mod cluster_id;
 mod compacted;
 mod damaged_snapshots;

@@ -2,8 +2,10 @@
 //! control never costs a majority its election.
 
 use crate::common::{
-    Finished, Started, TestResult, WAIT_LIMIT, assert_refused, quorate, scratch_dir,
+    Finished, RawClient, Started, TestResult, WAIT_LIMIT, assert_refused, get, quorate, s,
+    scratch_dir,
 };
+use quorate_client::ClientBuilder;
 use std::fs;
 use tempfile::TempDir;
 
@@ -258,8 +260,8 @@ fn a_deny_rule_that_the_log_has_not_taken_stays_a_problem() -> TestResult {
     Ok(())
 }
 
-#[test]
-fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> TestResult {
+/// Starts a single voter that requires certificates. Also returns its files and its configuration.
+fn with_certificates() -> TestResult<(Started, TempDir, String)> {
     let (mut nodes, files) = (Started::new(1)?, scratch_dir());
     let dir = files.path().display().to_string();
     quorate(
@@ -278,6 +280,18 @@ fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> Te
     fs::write(&config, settings)?;
     nodes.start_new(1, &["--config", &config]);
     nodes.wait_for_bootstrap(1);
+    let client = format!(
+        "security.protocol=SSL
+         ssl.keystore.location={dir}/n1.pem
+         ssl.truststore.location={dir}/ca.pem"
+    );
+    fs::write(files.path().join("client"), client)?;
+    Ok((nodes, files, config))
+}
+
+#[test]
+fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> TestResult {
+    let (mut nodes, _files, config) = with_certificates()?;
     nodes.kill(1);
     assert_refused(
         &nodes.refused(1, &[]),
@@ -293,5 +307,86 @@ fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> Te
         nodes.put("color", "blue");
         nodes.stop(1);
     }
+    Ok(())
+}
+
+#[test]
+fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
+    let (mut nodes, files, secured) = with_certificates()?;
+    let [backup, client, plain] =
+        ["backup", "client", "plain"].map(|name| files.path().join(name).display().to_string());
+    nodes.until_done(&["snapshot", "save", &backup, "--command-config", &client]);
+    nodes.stop(1);
+    fs::copy(nodes.dir(1).join("commands.properties"), &plain)?;
+    fs::remove_dir_all(nodes.dir(1))?;
+    let format = [
+        "format",
+        "--config",
+        &plain,
+        "--from",
+        &backup,
+        "--flush-method",
+        "dsync",
+    ];
+    quorate(&format, "", WAIT_LIMIT).expect_success();
+    assert_refused(
+        &nodes.refused(1, &[]),
+        &["the restored backup had client certificates"],
+    );
+    nodes.start_with(1, &["--config", &secured]);
+    nodes.until_done(&["put", "color", "blue", "--command-config", &client]);
+    Ok(())
+}
+
+#[test]
+fn a_new_node_that_admits_anyone_serves_no_client_of_a_quorum_with_certificates() -> TestResult {
+    let (mut nodes, _files, config) = with_certificates()?;
+    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    let open = "listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:SSL";
+    let flags = [
+        "--config",
+        &config,
+        "--set",
+        open,
+        "--join",
+        &leader,
+        "--listen-peers",
+        &own,
+    ];
+    nodes.start_with(2, &flags);
+    nodes.wait_for_log(
+        2,
+        "clients need no login and no certificate here, but they do at node 1",
+    );
+    assert!(RawClient::connect(&nodes.client(2))?.produce(&[]).is_err());
+    Ok(())
+}
+
+#[test]
+fn voters_that_refuse_each_other_say_so_in_their_probes_and_to_ordinary_users() -> TestResult {
+    let mut quorum = Guarded::start(2)?;
+    quorum.nodes.kill(1);
+    quorum.nodes.kill(2);
+    for id in [1, 2] {
+        let only_itself = format!("super.users=User:CN=n{id}");
+        quorum
+            .nodes
+            .start_with(id, &["--config", &quorum.config(id), "--set", &only_itself]);
+    }
+    let nodes = &quorum.nodes;
+    nodes.wait_for("the refused voter in /readyz", || {
+        let page = get(&nodes.admin(1), "/readyz").ok()?;
+        page.body
+            .contains("If \"User:CN=n2\" is a node, allow it CLUSTER_ACTION")
+            .then_some(())
+    });
+    nodes.wait_for("the cause in the client's error", || {
+        let client = ClientBuilder::new(nodes.client(1)).deadline(s(1)).connect();
+        let error = quorate_client::run(client).expect("a runtime").err()?;
+        error
+            .to_string()
+            .contains("has not caught up with a leader")
+            .then_some(())
+    });
     Ok(())
 }

@@ -27,7 +27,10 @@ func step(state, input, _ any) (bool, any) {
 	call := input.(call)
 	holds := call.Expected == nil || *call.Expected == state
 	switch call.Result {
-	case "read":
+	case "locked":
+		// The state of a lock is its newest fencing token.
+		return call.Value > state.(int64), call.Value
+	case "read", "owned":
 		return call.Value == state, state
 	case "stored":
 		return holds, call.Value

@@ -1,0 +1,73 @@
+//! Lists keys by prefix.
+//!
+//! A list is a series of Fetches that carry the prefix, so the leader keeps no state for it and can
+//! prioritize commits.
+
+use super::Client;
+use crate::cursor::Cursor;
+use crate::entries::{Change, Entry, Listing};
+use crate::key_error::KeyError;
+use std::collections::BTreeMap;
+
+/// The time for which the leader may filter records for one Fetch, while other reads wait behind
+/// it.
+const SCAN_MS: i32 = 100;
+
+/// Maximum number of attempts at a listing, which restarts if the leader changes or tombstones
+/// expire.
+const LISTS_MAX: usize = 10;
+
+impl Client {
+    /// Returns all entries whose key starts with `prefix`. The result reflects all writes
+    /// acknowledged before the call. Filtering happens on the leader.
+    ///
+    /// # Errors
+    /// See [`Self::get`].
+    pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, KeyError> {
+        for _ in 1..LISTS_MAX {
+            match self.list_once(prefix.as_ref()).await {
+                Err(KeyError::ListAgain(_)) => {}
+                listed => return listed,
+            }
+        }
+        self.list_once(prefix.as_ref()).await
+    }
+
+    async fn list_once(&self, prefix: &[u8]) -> Result<Listing, KeyError> {
+        let mut log = self.pipelines.get(None).await?;
+        let mut cursor = Cursor::of_keys(prefix, log.earliest, log.tombstones_from);
+        cursor.next.max_wait_ms = SCAN_MS;
+        let mut entries = BTreeMap::new();
+        cursor.next.filter.skips_replaced = true;
+        loop {
+            cursor.next.filter.wanted_end = log.latest;
+            while !cursor.needs_fetch() || cursor.position() < log.latest {
+                if cursor.needs_fetch() {
+                    cursor.fill(self.pipelines.fetch(cursor.next.clone()).await)?;
+                }
+                for Change { key, value, offset } in cursor.decode_changes()? {
+                    match value {
+                        Some(value) => entries.insert(key.clone(), Entry { key, value, offset }),
+                        None => entries.remove(&key),
+                    };
+                }
+            }
+            let (end, epoch) = (cursor.position().max(log.end), log.leader_epoch);
+            log = self.pipelines.get(None).await?;
+            // Another leader may have served another snapshot.
+            if log.leader_epoch != epoch {
+                return Err(KeyError::ListAgain(end));
+            }
+            // Values overwritten after `end` may be missing, because the first round skips them and
+            // a newer snapshot drops them. Later rounds skip nothing, so steady writes cannot
+            // prolong them.
+            let has_skipped = std::mem::take(&mut cursor.next.filter.skips_replaced);
+            if log.snapshot_end <= end && (!has_skipped || log.latest <= end) {
+                return Ok(Listing {
+                    entries: entries.into_values().collect(),
+                    end,
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Appends prepared batches one after another, without merging them.
+
+use super::Client;
+use crate::error::ClientError;
+use crate::outcomes::ProduceAck;
+use crate::producer::{Producer, numbers_for};
+use crate::retry::Retry;
+use crate::session::Session;
+use bytes::Bytes;
+use quorate_raft::Offset;
+use quorate_wire::ApiKey;
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::Instant;
+
+impl Client {
+    /// Appends a record batch exactly once, and returns when it is committed. Prefer
+    /// [`Self::append`], whose error says whether the batch may be stored.
+    ///
+    /// # Errors
+    /// Fails if the leader refuses the batch, or no leader takes it before the deadline.
+    pub async fn produce(&mut self, batch: Bytes) -> Result<ProduceAck, ClientError> {
+        let mut base_offset = Offset(-1);
+        self.produce_many(&[batch], |_, ack| base_offset = ack.base_offset)
+            .await?;
+        Ok(ProduceAck { base_offset })
+    }
+
+    /// Appends record batches, pipelined on one connection. Calls `on_ack` with the index of each
+    /// batch as it commits. Prefer concurrent calls of [`Self::append`], which are faster.
+    ///
+    /// Each batch is stored once, even across failures. Order is preserved with up to five batches
+    /// in flight. With more, a failure may reorder them.
+    ///
+    /// # Errors
+    /// Fails if the leader rejects a batch, or a whole deadline passes without an acknowledgement.
+    /// A retry that is denied, or that the leader cannot recognize, returns `GaveUp`, because the
+    /// first attempt may have committed.
+    pub async fn produce_many(
+        &mut self,
+        batches: &[Bytes],
+        mut on_ack: impl FnMut(usize, ProduceAck),
+    ) -> Result<(), ClientError> {
+        self.connector.require_client_listener(ApiKey::Produce)?;
+        let in_flight_max = self.connector.options().batches_in_flight_max.max(1);
+        let mut production = Production {
+            batches,
+            open: VecDeque::new(),
+            in_flight_max,
+        };
+        production.number(&mut self.producers, (0..batches.len()).collect());
+        let began = Instant::now();
+        while !production.open.is_empty() {
+            let open_before = production.open.len();
+            let outcome = at_leader!(self, |session| production.send(session, &mut on_ack));
+            match outcome {
+                Ok(()) => {
+                    let refused = production.open.iter().map(|batch| batch.index).collect();
+                    production.number(&mut self.producers, refused);
+                }
+                // The deadline limits time without progress, so progress restarts it.
+                Err(ClientError::GaveUp { .. }) if production.open.len() < open_before => {}
+                Err(error)
+                    if production.is_in_doubt()
+                        && (error.is_denial() || error.is_forgotten_producer()) =>
+                {
+                    let (after, last) = (began.elapsed(), Box::new(error));
+                    return Err(ClientError::GaveUp { after, last });
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A batch that is not acknowledged yet.
+struct OpenBatch {
+    index: usize,
+    producer: Producer,
+    /// An offset that was committed before the first attempt, or `None` before that attempt.
+    floor: Option<Offset>,
+    /// Whether an attempt has ended without a result.
+    is_in_doubt: bool,
+}
+
+/// The state of one call of [`Client::produce_many`].
+struct Production<'a> {
+    batches: &'a [Bytes],
+    open: VecDeque<OpenBatch>,
+    in_flight_max: usize,
+}
+
+impl Production<'_> {
+    /// Starts new sequences for the batches with these indexes, none of which may be in doubt.
+    fn number(&mut self, producers: &mut Vec<Producer>, indexes: Vec<usize>) {
+        let batches = indexes.iter().map(|index| &self.batches[*index]);
+        let numbers = numbers_for(producers, batches, self.in_flight_max);
+        let open = indexes
+            .into_iter()
+            .zip(numbers)
+            .map(|(index, producer)| OpenBatch {
+                index,
+                producer,
+                floor: None,
+                is_in_doubt: false,
+            });
+        self.open = open.collect();
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        self.open.iter().any(|batch| batch.is_in_doubt)
+    }
+
+    /// Sends the open batches. Any that remain open after a success need new sequences, because the
+    /// leader has forgotten their producers.
+    async fn send(
+        &mut self,
+        session: &mut Session,
+        on_ack: &mut impl FnMut(usize, ProduceAck),
+    ) -> Result<(), ClientError> {
+        let result = self.exchange(session, on_ack).await;
+        if result.as_ref().is_err_and(ClientError::is_retriable) {
+            for batch in &mut self.open {
+                batch.is_in_doubt = batch.floor.is_some();
+            }
+        }
+        result
+    }
+
+    async fn exchange(
+        &mut self,
+        session: &mut Session,
+        on_ack: &mut impl FnMut(usize, ProduceAck),
+    ) -> Result<(), ClientError> {
+        // The first `sent` open batches were sent, and the first `refused` of those have responses.
+        let (mut sent, mut refused) = (0, 0);
+        loop {
+            while refused == 0 && sent < self.open.len().min(self.in_flight_max) {
+                let batch = &mut self.open[sent];
+                let floor = *batch.floor.get_or_insert(session.committed);
+                let floor = session.checks_floors().then_some(floor);
+                session.queue_append(batch.producer.number(&self.batches[batch.index], floor))?;
+                sent += 1;
+            }
+            if sent == refused {
+                return Ok(());
+            }
+            let response = session.response(Duration::ZERO).await?;
+            match session.produce_ack(response) {
+                Ok(ack) => {
+                    on_ack(self.open[refused].index, ack);
+                    self.open.remove(refused);
+                    sent -= 1;
+                }
+                Err(error) if error.is_forgotten_producer() && !self.is_in_doubt() => refused += 1,
+                Err(error) if refused > 0 && error.is_verdict() => refused += 1,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Reads the log as a stream of records.
+
+use super::Client;
+use crate::connector::Connector;
+use crate::cursor::Cursor;
+use crate::key_error::KeyError;
+use crate::outcomes::OffsetSpec;
+use bytes::Bytes;
+use futures_core::{FusedStream, Stream};
+use quorate_format::Record;
+use quorate_raft::Offset;
+use quorate_wire::ApiKey;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::{fmt, vec};
+
+/// The place in the log at which [`Client::records`] begins. An [`Offset`] converts into it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Start {
+    /// The oldest record that the log still has.
+    Earliest,
+    /// The next record to be committed.
+    Latest,
+    /// The first record at or after this offset.
+    At(Offset),
+}
+
+impl From<Offset> for Start {
+    fn from(offset: Offset) -> Self {
+        Self::At(offset)
+    }
+}
+
+/// A committed record that owns its data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogRecord {
+    /// The record's offset.
+    pub offset: Offset,
+    /// The producer's timestamp, in milliseconds since the Unix epoch.
+    pub timestamp: i64,
+    /// The record's key, if it has one.
+    pub key: Option<Bytes>,
+    /// The record's value, or `None` for a tombstone.
+    pub value: Option<Bytes>,
+    /// The names and values of the record's headers, in order.
+    pub headers: Vec<(Bytes, Option<Bytes>)>,
+}
+
+impl LogRecord {
+    fn of(record: &Record) -> Self {
+        let copy = Bytes::copy_from_slice;
+        let headers = record
+            .headers
+            .iter()
+            .map(|(name, value)| (copy(name), value.map(copy)));
+        Self {
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: record.key.map(copy),
+            value: record.value.map(copy),
+            headers: headers.collect(),
+        }
+    }
+}
+
+/// A [`Stream`] of committed records in log order, created by [`Client::records`].
+///
+/// It waits for new records at the end of the log. After an error that
+/// [is retriable](KeyError::is_retriable), it continues without a gap. Any other error ends it, for
+/// example if retention has removed the next record.
+pub struct Records {
+    connector: Arc<Connector>,
+    cursor: Cursor,
+    decoded: vec::IntoIter<LogRecord>,
+    has_ended: bool,
+}
+
+impl Client {
+    /// Reads the committed records from `start` on.
+    ///
+    /// # Errors
+    /// Fails if no leader reports the earliest or latest offset before the deadline.
+    pub async fn records(&self, start: impl Into<Start>) -> Result<Records, KeyError> {
+        self.connector.require_client_listener(ApiKey::Fetch)?;
+        let from = match start.into() {
+            Start::Earliest => self.pipelines.offset(OffsetSpec::Earliest).await?,
+            Start::Latest => self.pipelines.offset(OffsetSpec::Latest).await?,
+            Start::At(offset) => offset,
+        };
+        Ok(Records {
+            connector: Arc::clone(&self.connector),
+            cursor: Cursor::new(from),
+            decoded: vec::IntoIter::default(),
+            has_ended: false,
+        })
+    }
+}
+
+impl Records {
+    /// Returns the offset from which a new stream can resume without missing or repeating a record.
+    #[must_use]
+    pub fn position(&self) -> Offset {
+        let next = self.decoded.as_slice().first();
+        next.map_or(self.cursor.position(), |record| record.offset)
+    }
+
+    /// Waits for the next record. This method is cancel safe.
+    pub async fn next(&mut self) -> Option<Result<LogRecord, KeyError>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    fn poll_record(&mut self, cx: &mut Context) -> Poll<Result<LogRecord, KeyError>> {
+        loop {
+            if let Some(record) = self.decoded.next() {
+                return Poll::Ready(Ok(record));
+            }
+            ready!(self.cursor.poll_fill(cx, &self.connector))?;
+            self.decoded = self
+                .cursor
+                .decode(|record| Some(LogRecord::of(record)))?
+                .into_iter();
+        }
+    }
+}
+
+impl Stream for Records {
+    type Item = Result<LogRecord, KeyError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Option<Self::Item>> {
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        let next = ready!(self.poll_record(cx));
+        self.has_ended = next.as_ref().is_err_and(|error| !error.is_retriable());
+        Poll::Ready(Some(next))
+    }
+}
+
+impl FusedStream for Records {
+    fn is_terminated(&self) -> bool {
+        self.has_ended
+    }
+}
+
+impl fmt::Debug for Records {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Records")
+            .field("position", &self.position())
+            .finish_non_exhaustive()
+    }
+}

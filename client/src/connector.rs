@@ -1,0 +1,62 @@
+//! Provides connections to the leader for a client, its clones and their background tasks.
+
+use crate::discovery::Discovery;
+use crate::error::ClientError;
+use crate::options::ClientOptions;
+use crate::pool::Pool;
+use crate::session::Session;
+use quorate_wire::{ApiKey, ListenerKind};
+use std::time::Duration;
+
+pub(crate) struct Connector {
+    pub(crate) discovery: Discovery,
+    pub(crate) pool: Pool,
+}
+
+impl Connector {
+    pub(crate) fn new(discovery: Discovery) -> Self {
+        Self {
+            discovery,
+            pool: Pool::default(),
+        }
+    }
+
+    pub(crate) fn options(&self) -> &ClientOptions {
+        &self.discovery.settings.options
+    }
+
+    /// Fails if the client uses controller listeners, which do not serve `api`.
+    pub(crate) fn require_client_listener(&self, api: ApiKey) -> Result<(), ClientError> {
+        match self.discovery.settings.kind {
+            ListenerKind::Client => Ok(()),
+            ListenerKind::Controller => Err(ClientError::NotOnController { api }),
+        }
+    }
+
+    /// Returns an unused session with the response timeout `limit`, or connects to the leader.
+    pub(crate) async fn session(&self, limit: Duration) -> Result<Box<Session>, ClientError> {
+        let mut session = match self.pool.take() {
+            Some(session) => session,
+            // The search is a large future, which would otherwise be part of every caller's.
+            None => Box::new(Box::pin(self.discovery.find_leader(limit)).await?),
+        };
+        session.limit = limit;
+        Ok(session)
+    }
+
+    /// Takes a session back. After a failure it is closed, and the others are closed too if the
+    /// leader may have changed.
+    pub(crate) fn release(&self, session: Box<Session>, failure: Option<&ClientError>) {
+        let search = &self.discovery.settings.search;
+        let Some(error) = failure else {
+            search.end();
+            session.successor.close_unused();
+            return self.pool.put(session);
+        };
+        search.on_failure(error);
+        if error.is_retriable() {
+            self.discovery.on_leader_failed(&session, error);
+            self.pool.clear();
+        }
+    }
+}

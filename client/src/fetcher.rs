@@ -1,0 +1,61 @@
+//! Runs long-polling Fetches in the background, so that they survive the cancellation of a call.
+//!
+//! The connection, the retries and the deadline belong to the task. A caller that asks for the same
+//! Fetch again continues to wait for it. At most one response is kept.
+
+use crate::connector::Connector;
+use crate::error::{Address, ClientError};
+use crate::retry::Retry;
+use crate::session::{FetchSpec, Fetched};
+use crate::task::Task;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+/// The result of a Fetch, with the address of the leader that served it.
+type Outcome = Result<(Fetched, Address), ClientError>;
+
+#[derive(Default)]
+pub(crate) struct Fetcher(Option<(FetchSpec, Task<Outcome>)>);
+
+impl Fetcher {
+    /// Polls the Fetch that `spec` describes. Any other running Fetch is aborted.
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Context,
+        connector: &Arc<Connector>,
+        spec: &FetchSpec,
+    ) -> Poll<Outcome> {
+        self.0
+            .take_if(|(running, task)| running != spec || !task.is_local());
+        let (_, task) = self.0.get_or_insert_with(|| {
+            (
+                spec.clone(),
+                Task::spawn(fetch(Arc::clone(connector), spec.clone())),
+            )
+        });
+        let outcome = ready!(Pin::new(task).poll(cx));
+        self.0 = None;
+        Poll::Ready(outcome.flatten())
+    }
+}
+
+async fn fetch(connector: Arc<Connector>, spec: FetchSpec) -> Outcome {
+    let options = connector.options();
+    let mut tries = Retry::new(options.deadline);
+    loop {
+        let attempt = async {
+            let mut session = connector
+                .session(tries.limit(options.answer_timeout))
+                .await?;
+            let fetched = session.fetch(&spec).await;
+            let leader = session.transport.address().clone();
+            connector.release(session, fetched.as_ref().err());
+            Ok((fetched?, leader))
+        };
+        let outcome = attempt.await;
+        if let Some(outcome) = tries.finish_or_back_off(outcome).await {
+            return outcome;
+        }
+    }
+}

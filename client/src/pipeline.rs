@@ -1,0 +1,150 @@
+//! Multiplexes the concurrent calls of a client and its clones over two connections.
+//!
+//! A call enters a queue when it is first polled, and leaves it again if its future is dropped
+//! (`queue`). One background task serves the writes (`writes`), and another the reads (`reads`), so
+//! that a read never waits behind a commit. Each task owns its connection, its retries and the
+//! deadlines of its calls (`driver`). Each runtime has its own tasks, because another runtime may
+//! not be running.
+
+mod append;
+mod driver;
+mod lane;
+mod queue;
+mod reads;
+mod writes;
+
+pub(crate) use append::Append;
+pub(crate) use lane::Class;
+
+use crate::connector::Connector;
+use crate::key_error::KeyError;
+use crate::outcomes::OffsetSpec;
+use crate::session::{FetchSpec, Fetched};
+use crate::task::{Task, lock};
+use bytes::Bytes;
+use queue::Queue;
+use quorate_raft::Offset;
+use quorate_wire::ApiKey;
+use quorate_wire::get_key::GetKeyResponse;
+use reads::{Read, ReadResult, Reads};
+use std::sync::{Arc, Mutex};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout};
+use writes::Writes;
+
+/// The memory for the batches that the client encodes for writes by key.
+const ENCODED_BYTES_MAX: u32 = 16 << 20;
+
+pub(crate) struct Pipelines {
+    connector: Arc<Connector>,
+    by_runtime: Mutex<Vec<Pipeline>>,
+    encoded_bytes: Arc<Semaphore>,
+}
+
+/// The queues and tasks of one runtime.
+struct Pipeline {
+    writes: [Arc<Queue<Append, Offset>>; Class::ALL.len()],
+    reads: Arc<Queue<Read, ReadResult>>,
+    tasks: [Task<()>; 2],
+}
+
+impl Pipeline {
+    fn start(connector: &Arc<Connector>) -> Self {
+        let (for_writes, for_reads) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let writes = Class::ALL.map(|_| Queue::new(&for_writes));
+        let reads = Queue::new(&for_reads);
+        let tasks = [
+            Task::spawn(driver::run(
+                Arc::clone(connector),
+                for_writes,
+                Writes::new(&writes),
+            )),
+            Task::spawn(driver::run(
+                Arc::clone(connector),
+                for_reads,
+                Reads::new(&reads),
+            )),
+        ];
+        Self {
+            writes,
+            reads,
+            tasks,
+        }
+    }
+}
+
+impl Pipelines {
+    pub(crate) fn new(connector: &Arc<Connector>) -> Self {
+        Self {
+            connector: Arc::clone(connector),
+            by_runtime: Mutex::default(),
+            encoded_bytes: Arc::new(Semaphore::new(ENCODED_BYTES_MAX as usize)),
+        }
+    }
+
+    /// Commits `append`, whose deadline counts from `began`.
+    pub(crate) async fn write(
+        &self,
+        class: Class,
+        append: Append,
+        began: Instant,
+    ) -> Result<Offset, KeyError> {
+        self.connector.require_client_listener(ApiKey::Produce)?;
+        let queue = self.local(|pipeline| Arc::clone(&pipeline.writes[class as usize]));
+        queue.call(append, began).await
+    }
+
+    /// Reads a key, or only the offsets of the log.
+    pub(crate) async fn get(&self, key: Option<Bytes>) -> Result<GetKeyResponse, KeyError> {
+        match self.read(Read::Key(key)).await? {
+            ReadResult::Key(found) => Ok(found),
+            _ => unreachable!("a result has the kind of its read"),
+        }
+    }
+
+    /// Fetches records that are known to exist. Other reads wait behind the Fetch.
+    pub(crate) async fn fetch(&self, spec: FetchSpec) -> Result<Fetched, KeyError> {
+        match self.read(Read::Records(spec)).await? {
+            ReadResult::Records(fetched) => Ok(fetched),
+            _ => unreachable!("a result has the kind of its read"),
+        }
+    }
+
+    pub(crate) async fn offset(&self, spec: OffsetSpec) -> Result<Offset, KeyError> {
+        match self.read(Read::Offset(spec)).await? {
+            ReadResult::Offset(offset) => Ok(offset),
+            _ => unreachable!("a result has the kind of its read"),
+        }
+    }
+
+    async fn read(&self, read: Read) -> Result<ReadResult, KeyError> {
+        self.connector.require_client_listener(ApiKey::GetKey)?;
+        let queue = self.local(|pipeline| Arc::clone(&pipeline.reads));
+        queue.call(read, Instant::now()).await
+    }
+
+    /// Waits until there is memory for encoding a batch of `bytes`.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, KeyError> {
+        let bytes = bytes.min(ENCODED_BYTES_MAX as usize) as u32;
+        if let Ok(permit) = Arc::clone(&self.encoded_bytes).try_acquire_many_owned(bytes) {
+            return Ok(permit);
+        }
+        let permit = Arc::clone(&self.encoded_bytes).acquire_many_owned(bytes);
+        match Box::pin(timeout(self.connector.options().deadline, permit)).await {
+            Ok(permit) => Ok(permit.expect("the semaphore is never closed")),
+            Err(_) => Err(KeyError::Failed(driver::gave_up(&self.connector, None))),
+        }
+    }
+
+    /// Selects a queue of the current runtime, starting its tasks if necessary.
+    fn local<T>(&self, select: impl FnOnce(&Pipeline) -> T) -> T {
+        let mut all = lock(&self.by_runtime);
+        all.retain(|pipeline| !pipeline.tasks.iter().any(Task::is_finished));
+        let index = all.iter().position(|pipeline| pipeline.tasks[0].is_local());
+        let index = index.unwrap_or_else(|| {
+            all.push(Pipeline::start(&self.connector));
+            all.len() - 1
+        });
+        select(&all[index])
+    }
+}

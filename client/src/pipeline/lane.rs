@@ -1,0 +1,382 @@
+//! Turns the waiting writes of one class into batches, and gives each caller a result that is true.
+//!
+//! A batch is *in doubt* once an attempt has ended without a response that rules out its commit.
+//! From then on it is frozen: every retry has the same records, producer, sequence numbers and
+//! floor, so the leader either recognizes it or reports that it cannot. Its callers get an offset,
+//! a failed condition, or `Unknown`. The calls of any other batch can simply return to the queue,
+//! which is also how a refused merged batch is split.
+//!
+//! The lane for plain appends is ordered. Its batches have consecutive sequence numbers of one
+//! producer, so the leader cannot store one without those before it. If a batch ends without being
+//! stored, that sequence is broken. The lane then starts a new producer epoch, which fences any
+//! delayed copies. In the other lanes, each batch in flight has a producer of its own, because a
+//! failed condition is normal there and must not hold up the batches behind it.
+//!
+//! After any setback, a lane waits for its remaining responses before it sends again.
+
+use super::append::{Append, Form, KEYED_BYTES_MAX, KEYLESS_BYTES_MAX};
+use super::queue::{Call, Queue};
+use crate::error::ClientError;
+use crate::key_error::KeyError;
+use crate::producer::{BATCHES_KEPT, Producer};
+use crate::retry::BACKOFF_MIN;
+use crate::session::Session;
+use bytes::Bytes;
+use quorate_format::{BATCH_HEADER_BYTES, set_floor};
+use quorate_raft::{ErrorCode, Offset};
+use std::collections::VecDeque;
+use std::mem::take;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// Maximum number of batches in flight in a lane that is not ordered.
+const UNORDERED_BATCHES_MAX: usize = 256;
+
+/// The bytes in flight at which a lane sends no further batch. This bounds the client's memory, and
+/// the data that a write of another class waits behind.
+const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
+
+/// The kinds of writes. Each has its own queue and limits, so that it can overtake the others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// The writes that acquire, keep and release locks.
+    Lock,
+    /// Writes by key, and batches with conditions.
+    Keyed,
+    /// Plain appends.
+    Ordered,
+}
+
+impl Class {
+    /// The classes in the order in which they are sent.
+    pub(super) const ALL: [Self; 3] = [Self::Lock, Self::Keyed, Self::Ordered];
+}
+
+type WriteCall = Call<Append, Offset>;
+
+struct Batch {
+    /// The calls without a result, each with the index of its first record.
+    parts: Vec<(i64, WriteCall)>,
+    bytes: Bytes,
+    /// The producer that the client has assigned, if any.
+    producer: Option<Producer>,
+    /// An offset that was committed before the first attempt.
+    floor: Offset,
+    is_merged: bool,
+    is_in_doubt: bool,
+}
+
+impl Batch {
+    /// Returns the bytes for a retry on `session`. An older leader would refuse a floor.
+    fn retry_bytes(&self, session: &Session) -> Bytes {
+        let mut bytes = self.bytes.to_vec();
+        if self.producer.is_some() {
+            set_floor(&mut bytes, session.checks_floors().then_some(self.floor));
+        }
+        bytes.into()
+    }
+}
+
+pub(super) struct Lane {
+    pub(super) queue: Arc<Queue<Append, Offset>>,
+    is_ordered: bool,
+    /// The batches that wait for a response on the current connection.
+    sent: VecDeque<Batch>,
+    sent_bytes: usize,
+    /// The batches whose last attempt has not decided their result. They precede those in `sent`.
+    undecided: VecDeque<Batch>,
+    /// The refusal because of which the lane waits for its remaining responses.
+    setback: Option<Arc<ClientError>>,
+    /// Whether that refusal has broken the sequence of an ordered lane.
+    is_broken: bool,
+    /// Whether no new batch may follow those in `sent`.
+    is_draining: bool,
+    /// The end of the backoff after the leader was busy.
+    pub(super) resume_at: Option<Instant>,
+    /// The producer of an ordered lane's next batch.
+    sequence: Producer,
+    /// The unused producers of any other lane. The last one is reused first, to keep them few.
+    spare: Vec<Producer>,
+    merged_bytes_max: usize,
+}
+
+impl Lane {
+    pub(super) fn new(class: Class, queue: Arc<Queue<Append, Offset>>) -> Self {
+        Self {
+            queue,
+            is_ordered: class == Class::Ordered,
+            sent: VecDeque::new(),
+            sent_bytes: 0,
+            undecided: VecDeque::new(),
+            setback: None,
+            is_broken: false,
+            is_draining: false,
+            resume_at: None,
+            sequence: Producer::new(),
+            spare: Vec::new(),
+            merged_bytes_max: KEYLESS_BYTES_MAX,
+        }
+    }
+
+    /// Returns when the oldest call without a result began.
+    pub(super) fn oldest(&self) -> Option<Instant> {
+        let mut batches = self.undecided.iter().chain(&self.sent);
+        let first = batches.find_map(|batch| batch.parts.first());
+        first
+            .map(|(_, call)| call.began)
+            .or_else(|| self.queue.oldest())
+    }
+
+    /// Queues as many batches on `session` as the limits allow, and returns their number.
+    pub(super) fn send(&mut self, session: &mut Session, now: Instant) -> usize {
+        self.resume_at.take_if(|at| *at <= now);
+        if self.resume_at.is_some() {
+            return 0;
+        }
+        let before = self.sent.len();
+        if self.sent.is_empty() {
+            // The sequence numbers after the retried batches may have been given up.
+            self.is_draining = self.is_ordered && !self.undecided.is_empty();
+            for batch in take(&mut self.undecided) {
+                self.transmit(session, batch.retry_bytes(session), batch);
+            }
+        }
+        while self.has_capacity()
+            && let Some(batch) = self.next_batch(session)
+        {
+            self.transmit(session, batch.bytes.clone(), batch);
+        }
+        self.sent.len() - before
+    }
+
+    fn has_capacity(&self) -> bool {
+        let batches_max = match self.is_ordered {
+            true => BATCHES_KEPT,
+            false => UNORDERED_BATCHES_MAX,
+        };
+        !self.is_draining && self.sent.len() < batches_max && self.sent_bytes < IN_FLIGHT_BYTES_MAX
+    }
+
+    fn transmit(&mut self, session: &mut Session, bytes: Bytes, batch: Batch) {
+        match session.queue_append(bytes) {
+            Ok(()) => {
+                self.sent_bytes += batch.bytes.len();
+                self.sent.push_back(batch);
+            }
+            Err(error) => {
+                self.fail(batch, &Arc::new(error));
+                self.is_draining = !self.sent.is_empty();
+            }
+        }
+    }
+
+    /// Takes the first waiting call, and the following ones that may share its batch.
+    fn take_calls(&self, may_merge: bool) -> Vec<WriteCall> {
+        let (mut size, mut limit, mut is_first) = (BATCH_HEADER_BYTES, self.merged_bytes_max, true);
+        self.queue.take_while(|call| {
+            let Append { batch, form, .. } = &call.request;
+            size += batch.len() - BATCH_HEADER_BYTES;
+            limit = match form {
+                Form::Mergeable(own) if may_merge => limit.min(*own),
+                _ => 0,
+            };
+            // A batch outside the sequence keeps its place only if it travels alone.
+            let must_wait = *form == Form::Verbatim && self.is_ordered && !self.sent.is_empty();
+            !must_wait && (take(&mut is_first) || size <= limit)
+        })
+    }
+
+    fn next_batch(&mut self, session: &Session) -> Option<Batch> {
+        let calls = self.take_calls(session.transport.hints().may_merge);
+        let first = &calls.first()?.request;
+        let count = calls.iter().map(|call| call.request.count).sum();
+        let producer = (first.form != Form::Verbatim).then(|| self.next_producer(count));
+        self.is_draining |= self.is_ordered && producer.is_none();
+        let (floor, is_merged) = (session.committed, calls.len() > 1);
+        let bytes = match producer {
+            Some(producer) => {
+                let mut bytes = match is_merged {
+                    true => producer.merge(calls.iter().map(|call| &call.request.batch[..])),
+                    false => producer.stamp(&first.batch),
+                };
+                set_floor(&mut bytes, session.checks_floors().then_some(floor));
+                bytes.into()
+            }
+            None => first.batch.clone(),
+        };
+        let mut next_index = 0;
+        let parts = calls.into_iter().map(|call| {
+            let index = next_index;
+            next_index += i64::from(call.request.count);
+            (index, call)
+        });
+        Some(Batch {
+            parts: parts.collect(),
+            bytes,
+            producer,
+            floor,
+            is_merged,
+            is_in_doubt: false,
+        })
+    }
+
+    /// Returns the producer and first sequence number for a new batch of `count` records.
+    fn next_producer(&mut self, count: i32) -> Producer {
+        if !self.is_ordered {
+            return self
+                .spare
+                .pop()
+                .map_or_else(Producer::new, Producer::in_next_epoch);
+        }
+        if self.sent.is_empty() {
+            self.sequence = self.sequence.in_next_epoch();
+        }
+        self.sequence.advance(count)
+    }
+
+    /// Handles the leader's verdict on the oldest sent batch. An error means that this attempt has
+    /// stored nothing. Returns the number of calls in the batch.
+    pub(super) fn on_response(&mut self, result: Result<Offset, ClientError>) -> usize {
+        let batch = self.sent.pop_front().expect("each response has its batch");
+        self.sent_bytes -= batch.bytes.len();
+        let calls = batch.parts.len();
+        match result {
+            Ok(base) => self.on_stored(batch, base),
+            Err(error) => self.on_refused(batch, Arc::new(error)),
+        }
+        self.settle();
+        calls
+    }
+
+    fn on_stored(&mut self, batch: Batch, base: Offset) {
+        for (index, call) in self.retire(batch) {
+            call.finish(Ok(base + index));
+        }
+        if !self.is_ordered {
+            return;
+        }
+        // A leader before 0.5.0 accepts any sequence number of a producer that it has forgotten.
+        // The batches that it has skipped in this way can no longer be stored in order.
+        for skipped in take(&mut self.undecided) {
+            match &self.setback {
+                Some(error) if !skipped.is_in_doubt => self.fail(skipped, &Arc::clone(error)),
+                _ => self.undecided.push_back(skipped),
+            }
+        }
+        if self.sent.is_empty() && self.undecided.is_empty() {
+            self.sequence.renew_if_worn();
+        }
+    }
+
+    fn on_refused(&mut self, mut batch: Batch, error: Arc<ClientError>) {
+        if let Some(failed) = error.failed_condition() {
+            // The rejection is recorded in the log, so it covers all attempts.
+            for (_, call) in self.retire(batch) {
+                call.finish(Err(KeyError::ConditionFailed(failed)));
+            }
+            return self.break_sequence(error);
+        }
+        // This error means that the batch is stored, at an offset that the leader has forgotten.
+        batch.is_in_doubt |= error.error_code() == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER);
+        if self.is_ordered && self.setback.is_some() {
+            // The error may only be a consequence of the earlier one.
+        } else if error.is_busy() {
+            self.resume_at = Some(Instant::now() + BACKOFF_MIN);
+        } else if error.is_forgotten_producer() && !batch.is_in_doubt {
+            // The response has brought a newer floor for the next batch.
+            self.break_sequence(Arc::clone(&error));
+        } else if batch.is_merged && !batch.is_in_doubt && !error.is_denial() {
+            if error.error_code() == Some(ErrorCode::MESSAGE_TOO_LARGE) {
+                self.merged_bytes_max = KEYED_BYTES_MAX;
+            }
+            for (_, call) in &mut batch.parts {
+                call.request.prevent_merging();
+            }
+            self.break_sequence(Arc::clone(&error));
+        } else {
+            self.fail(batch, &error);
+            return self.break_sequence(error);
+        }
+        self.setback.get_or_insert(error);
+        self.is_draining = true;
+        self.undecided.push_back(batch);
+    }
+
+    fn break_sequence(&mut self, error: Arc<ClientError>) {
+        if self.is_ordered {
+            self.setback = Some(error);
+            (self.is_broken, self.is_draining) = (true, true);
+        }
+    }
+
+    pub(super) fn on_disconnect(&mut self) {
+        for mut batch in self.sent.drain(..) {
+            batch.is_in_doubt = true;
+            self.undecided.push_back(batch);
+        }
+        self.sent_bytes = 0;
+        self.settle();
+    }
+
+    /// Decides which of the undecided batches to retry, once no response is outstanding.
+    fn settle(&mut self) {
+        if !self.sent.is_empty() {
+            return;
+        }
+        let broken_by = self.setback.take().filter(|_| take(&mut self.is_broken));
+        for batch in take(&mut self.undecided).into_iter().rev() {
+            // A retry needs the batches before it in its sequence.
+            let precedes_retry = self.is_ordered && !self.undecided.is_empty();
+            let needs_retry = precedes_retry || (batch.is_in_doubt && !batch.parts.is_empty());
+            match &broken_by {
+                _ if !needs_retry => {
+                    let parts = self.retire(batch);
+                    self.queue.put_back(parts.into_iter().map(|(_, call)| call));
+                }
+                Some(error) => self.fail(batch, error),
+                None => self.undecided.push_front(batch),
+            }
+        }
+    }
+
+    /// Ends the calls that began at or before `cutoff`.
+    pub(super) fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
+        for batch in self.undecided.iter_mut().chain(&mut self.sent) {
+            for (_, call) in batch.parts.extract_if(.., |(_, call)| call.began <= cutoff) {
+                call.finish(Err(KeyError::Unknown(Arc::clone(error))));
+            }
+        }
+        self.settle();
+        self.queue.expire(cutoff, error);
+    }
+
+    /// Gives up the batches that wait for a retry.
+    pub(super) fn abandon_retries(&mut self, error: &Arc<ClientError>) {
+        for batch in take(&mut self.undecided) {
+            self.fail(batch, error);
+        }
+    }
+
+    fn fail(&mut self, batch: Batch, error: &Arc<ClientError>) {
+        let error = match batch.is_in_doubt {
+            true => KeyError::Unknown(Arc::clone(error)),
+            false => KeyError::Failed(Arc::clone(error)),
+        };
+        for (_, call) in self.retire(batch) {
+            call.finish(Err(error.clone()));
+        }
+    }
+
+    /// Frees the producer of a batch that will not be sent again, and returns its calls.
+    fn retire(&mut self, batch: Batch) -> Vec<(i64, WriteCall)> {
+        self.spare
+            .extend(batch.producer.filter(|_| !self.is_ordered));
+        batch.parts
+    }
+}
+
+impl Drop for Lane {
+    fn drop(&mut self) {
+        self.queue.close();
+    }
+}

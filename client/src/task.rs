@@ -1,0 +1,61 @@
+//! Background tasks that end with their owner.
+
+use crate::error::ClientError;
+use std::io;
+use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use tokio::runtime::{Handle, Id};
+use tokio::task::JoinHandle;
+
+/// A tokio task that is aborted when this handle is dropped.
+pub(crate) struct Task<T> {
+    handle: JoinHandle<T>,
+    runtime: Id,
+}
+
+impl<T: Send + 'static> Task<T> {
+    pub(crate) fn spawn(work: impl Future<Output = T> + Send + 'static) -> Self {
+        let runtime = Handle::current();
+        Self {
+            handle: runtime.spawn(work),
+            runtime: runtime.id(),
+        }
+    }
+
+    /// Returns whether the task belongs to the current runtime. Waiting for any other task could
+    /// take forever, because nobody may be driving its runtime.
+    pub(crate) fn is_local(&self) -> bool {
+        self.runtime == Handle::current().id()
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.handle.is_finished()
+    }
+}
+
+impl<T> Future for Task<T> {
+    type Output = Result<T, ClientError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Self::Output> {
+        Pin::new(&mut self.handle)
+            .poll(cx)
+            .map_err(|_| task_ended())
+    }
+}
+
+impl<T> Drop for Task<T> {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+/// Returns the error of a call whose background task was dropped by its runtime.
+pub(crate) fn task_ended() -> ClientError {
+    ClientError::Runtime(io::Error::other("the runtime of this call has shut down"))
+}
+
+/// Locks state that tasks share, even if one of them has panicked.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,263 @@
+//! Drops the client's futures at random points while leaders die and hang and responses are lost.
+//! Afterwards, the log must agree with everything that the client has reported.
+//!
+//! `SEED` selects other calls, cancellations and faults. The timing of real nodes still varies.
+
+use crate::common::keys::{client_with, gzipped, lose_responses, records_until, relayed};
+use crate::common::{TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, pause, s, wait_for};
+use fastrand::Rng;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use quorate_client::{
+    BatchBuilder, Bytes, Client, ClientOptions, Condition, KeyError, LogRecord, NewRecord, Offset,
+    Records, Start, Write, batch,
+};
+use quorate_testbed::{Network, Voters};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const CALLS_AT_ONCE: usize = 48;
+const VALUE_BYTES_MAX: usize = 8 << 10;
+
+/// The batches of the live calls, and five merged batches of calls that were dropped in flight. A
+/// record has a header of its own before it is merged, so those take up to twice their size.
+const HELD_BYTES_MAX: usize = CALLS_AT_ONCE * (VALUE_BYTES_MAX + 200) + 2 * 5 * (256 << 10);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Kind {
+    Append,
+    Compressed,
+    /// An append that only the leader knows to be invalid.
+    Refused,
+    Put,
+    /// A put on the condition that one of a few keys is absent.
+    Create,
+}
+
+struct Report {
+    number: u64,
+    kind: Kind,
+    /// The call's result, or `None` if it was dropped.
+    result: Option<Result<Offset, KeyError>>,
+}
+
+#[derive(Default)]
+struct Progress {
+    acknowledged: AtomicUsize,
+    held_bytes: AtomicUsize,
+    is_over: AtomicBool,
+}
+
+/// A batch that counts itself for as long as the client holds it.
+struct Counted(Bytes, Arc<Progress>);
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.1.held_bytes.fetch_sub(self.0.len(), SeqCst);
+    }
+}
+
+impl Progress {
+    fn count(self: &Arc<Self>, batch: Bytes) -> Bytes {
+        let held = self.held_bytes.fetch_add(batch.len(), SeqCst);
+        assert!(held < HELD_BYTES_MAX, "the client holds {held} bytes");
+        Bytes::from_owner(Counted(batch, Arc::clone(self)))
+    }
+
+    fn wait_for_writes(&self) {
+        let wanted = self.acknowledged.load(SeqCst) + 200;
+        wait_for("more writes", || {
+            (self.acknowledged.load(SeqCst) >= wanted).then_some(())
+        });
+    }
+}
+
+async fn call(client: &Client, progress: &Arc<Progress>, number: u64, mut rng: Rng) -> Report {
+    let mut value = number.to_be_bytes().to_vec();
+    value.resize(rng.usize(64..VALUE_BYTES_MAX), 0);
+    let kind = match rng.u8(..50) {
+        0 => Kind::Refused,
+        1 => Kind::Compressed,
+        2..8 => Kind::Put,
+        8..14 => Kind::Create,
+        _ => Kind::Append,
+    };
+    // Few calls are patient, because those would soon be the only ones during an outage.
+    let limit = match rng.u8(..20) {
+        0 => WAIT_LIMIT,
+        _ => Duration::from_millis(rng.u64(..60)),
+    };
+    let write = async {
+        let records = match kind {
+            Kind::Append => batch([value]),
+            Kind::Compressed => gzipped(&batch([value])).expect("compression"),
+            Kind::Refused => {
+                let mut builder = BatchBuilder::produced();
+                let headers = &[("quorate.if-absent", None)];
+                builder.push(NewRecord {
+                    headers,
+                    ..NewRecord::value(0, &value)
+                });
+                builder.build().into()
+            }
+            Kind::Put => return client.put("put", value).await,
+            Kind::Create => {
+                let write = Write::put((number / 20).to_string(), value);
+                return client.write(&[write.only_if(Condition::Absent)]).await;
+            }
+        };
+        client.append(progress.count(records)).await
+    };
+    let result = timeout(limit, write).await.ok();
+    progress
+        .acknowledged
+        .fetch_add(matches!(result, Some(Ok(_))).into(), SeqCst);
+    sleep(Duration::from_millis(rng.u64(..10))).await;
+    Report {
+        number,
+        kind,
+        result,
+    }
+}
+
+/// Makes calls until the test is over. They are first polled in the order of their numbers.
+async fn write(client: Client, progress: Arc<Progress>, mut rng: Rng) -> Vec<Report> {
+    let (mut calls, mut reports) = (FuturesUnordered::new(), Vec::new());
+    for number in (0..).take_while(|_| !progress.is_over.load(SeqCst)) {
+        calls.push(call(&client, &progress, number, rng.fork()));
+        if calls.len() == CALLS_AT_ONCE {
+            reports.extend(calls.next().await);
+        }
+    }
+    reports.extend(calls.collect::<Vec<_>>().await);
+    reports
+}
+
+/// Reads up to the key `end`, and drops each wait after a few milliseconds.
+async fn follow(mut records: Records, mut rng: Rng) -> Vec<Offset> {
+    let mut offsets = Vec::new();
+    loop {
+        let Ok(next) = timeout(Duration::from_millis(rng.u64(..10)), records.next()).await else {
+            continue;
+        };
+        match next.expect("the stream continues") {
+            Ok(record) if record.key.as_deref() == Some(b"end") => return offsets,
+            Ok(record) => offsets.push(record.offset),
+            Err(error) => assert!(error.is_retriable(), "{error}"),
+        }
+    }
+}
+
+fn inject(fault: u8, voters: &mut Voters, network: &Network, progress: &Progress) -> TestResult {
+    let old = voters.leader()?;
+    let id = old.leader_id;
+    if fault >= 2 {
+        lose_responses(network, id);
+        pause(Duration::from_millis(50));
+    }
+    match fault {
+        0 | 2 => kill_while_alone(voters, id, Duration::from_millis(50))?,
+        1 => voters.pause(id)?,
+        _ => {}
+    }
+    if fault >= 2 {
+        network.break_connections(id);
+        network.heal();
+    }
+    progress.wait_for_writes();
+    match fault {
+        0 | 2 => voters.start(id)?,
+        1 => voters.resume(id)?,
+        _ => {}
+    }
+    Ok(voters.wait_until_caught_up(id)?)
+}
+
+fn check(log: &[LogRecord], mut reports: Vec<Report>) {
+    let mut stored = HashMap::new();
+    for record in log {
+        let number = record.value.as_ref().and_then(|value| value.first_chunk());
+        let number = u64::from_be_bytes(*number.expect("a numbered value"));
+        assert_eq!(
+            stored.insert(number, record.offset),
+            None,
+            "{number} is stored twice"
+        );
+    }
+    reports.sort_by_key(|report| report.number);
+    let (mut last_append, mut dropped, mut unknown) = (None, 0, 0);
+    for Report {
+        number,
+        kind,
+        result,
+    } in &reports
+    {
+        let offset = stored.get(number);
+        match (kind, result) {
+            (_, Some(Ok(reported))) => assert_eq!(offset, Some(reported), "call {number}"),
+            (_, None) => dropped += 1,
+            (_, Some(Err(KeyError::Unknown(_)))) => unknown += 1,
+            (Kind::Refused, Some(Err(KeyError::Failed(_))))
+            | (Kind::Create, Some(Err(KeyError::ConditionFailed(_)))) => {
+                assert_eq!(offset, None, "call {number} was reported as not stored");
+            }
+            (_, Some(Err(error))) => panic!("{kind:?} {number} has failed: {error}"),
+        }
+        if matches!(kind, Kind::Append | Kind::Compressed) && offset.is_some() {
+            assert!(
+                last_append < offset,
+                "append {number} has overtaken an earlier one"
+            );
+            last_append = offset;
+        }
+    }
+    println!(
+        "{} calls, {dropped} dropped, {unknown} unknown",
+        reports.len()
+    );
+    assert!(dropped > 0);
+}
+
+async fn run(setting: &str) -> TestResult {
+    let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
+    let (mut voters, network) = relayed(fault_voters(3).setting(setting).configure()?)?;
+    let options = ClientOptions {
+        deadline: s(600),
+        ..ClientOptions::default()
+    };
+    let (client, progress) = (client_with(&voters, options).await?, Arc::default());
+    let reader = tokio::spawn(follow(client.records(Start::Earliest).await?, rng.fork()));
+    let writer = tokio::spawn(write(client.clone(), Arc::clone(&progress), rng.fork()));
+    let mut faults = [0, 1, 2, 3].repeat(2);
+    rng.shuffle(&mut faults);
+    for fault in faults {
+        progress.wait_for_writes();
+        inject(fault, &mut voters, &network, &progress)?;
+    }
+    progress.is_over.store(true, SeqCst);
+    let reports = writer.await?;
+    let log = records_until(&client, client.put("end", "").await?).await?;
+    let followed = timeout(WAIT_LIMIT, reader).await??;
+    assert!(log.iter().map(|record| record.offset).eq(followed));
+    check(&log, reports);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn results_and_order_are_right_when_calls_are_dropped_during_faults() -> TestResult {
+    run("").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn results_and_order_are_right_when_the_log_keeps_forgetting_producers() -> TestResult {
+    run("producer.ids.max=16\nproducer.id.expiration.ms=50").await
+}
