@@ -6,10 +6,11 @@
 //! no offset may be assigned twice.
 //!
 //! `leader` discovers the leader, `session` implements one connection, and `load` drives all
-//! connections on one ring.
+//! connections on one ring. `library` sends the load through `quorate-client` instead.
 
 pub(crate) mod bandwidth;
 pub(crate) mod leader;
+mod library;
 pub(crate) mod load;
 pub(crate) mod session;
 #[cfg(test)]
@@ -66,6 +67,11 @@ pub(crate) struct Arguments {
     /// Measure the floor of large records instead: sockets into three files, without a protocol
     #[arg(long, conflicts_with_all = ["bootstrap_server", "rate", "set"])]
     floor: bool,
+    /// Make this kind of call through one shared client of `quorate-client`, with a task for each
+    /// of
+    /// --clients
+    #[arg(long, value_name = "CALL", conflicts_with_all = ["floor", "rate", "spin_us"])]
+    library: Option<library::Call>,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -148,6 +154,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     let own = quorum.as_ref().map(Quorum::servers);
     let servers = own.as_ref().unwrap_or(&arguments.bootstrap_server);
+    if let Some(call) = arguments.library {
+        let run =
+            |plan: &Plan| library::run(servers, &arguments.topic, call, quorum.is_some(), plan);
+        return measure_all(run, plans, arguments.json);
+    }
     let leader = leader::find(servers, &arguments.topic)?;
     measure_all(|plan| load::run(&leader, plan), plans, arguments.json)
 }

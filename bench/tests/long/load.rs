@@ -1,4 +1,4 @@
-//! Smoke tests of the `echo`, `compare`, `settings` and `volumes` benchmarks.
+//! Smoke tests of the `echo`, `commit`, `compare`, `settings` and `volumes` benchmarks.
 
 use crate::common::bench;
 
@@ -7,6 +7,22 @@ fn echo_answers_everybody() {
     let rows = bench(&["echo", "--clients", "1,40", "--seconds", "0.2"]);
     assert!(rows[0]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
     assert!(rows[1]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
+}
+
+#[test]
+fn commit_measures_both_calls_of_the_client_library() {
+    for call in ["append", "conditional-put"] {
+        let load = [
+            "--clients",
+            "40",
+            "--seconds",
+            "0.2",
+            "--warmup-seconds",
+            "0",
+        ];
+        let rows = bench(&[&["commit", "--library", call], &load[..]].concat());
+        assert!(rows[0]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
+    }
 }
 
 #[test]
