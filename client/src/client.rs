@@ -26,7 +26,7 @@ use quorate_wire::describe_cluster::DescribeClusterResponse;
 use quorate_wire::describe_quorum::DescribeQuorumResponse;
 use quorate_wire::{ApiKey, ListenerKind};
 use std::fmt;
-use std::future::{poll_fn, ready};
+use std::future::ready;
 use std::sync::Arc;
 
 /// An async client that sends requests to the quorum's current leader. [`connect`] creates one.
@@ -262,7 +262,7 @@ impl Client {
         self.connector.require_client_listener(ApiKey::Fetch)?;
         let spec = FetchSpec::new(from, max_wait_ms, max_bytes);
         self.lender.leader = None;
-        let (fetched, leader) = poll_fn(|cx| self.fetcher.poll(cx, &self.connector, &spec)).await?;
+        let (fetched, leader) = self.fetcher.fetch(&self.connector, &spec).await?;
         self.lender.leader = Some(leader);
         Ok(fetched.result)
     }

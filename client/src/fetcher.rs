@@ -8,6 +8,7 @@ use crate::error::{Address, ClientError};
 use crate::retry::Retry;
 use crate::session::{FetchSpec, Fetched};
 use crate::task::Task;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -19,6 +20,21 @@ type Outcome = Result<(Fetched, Address), ClientError>;
 pub(crate) struct Fetcher(Option<(FetchSpec, Task<Outcome>)>);
 
 impl Fetcher {
+    /// Waits for the Fetch that `spec` describes. An outcome from before this call is used only if
+    /// it has records, because an empty one could hide a write that was acknowledged since.
+    pub(crate) async fn fetch(&mut self, connector: &Arc<Connector>, spec: &FetchSpec) -> Outcome {
+        let earlier = self
+            .0
+            .take_if(|(running, task)| running == spec && task.is_finished());
+        if let Some((_, task)) = earlier
+            && let Ok(Ok((fetched, leader))) = task.await
+            && !fetched.result.records.is_empty()
+        {
+            return Ok((fetched, leader));
+        }
+        poll_fn(|cx| self.poll(cx, connector, spec)).await
+    }
+
     /// Polls the Fetch that `spec` describes. Any other running Fetch is aborted.
     pub(crate) fn poll(
         &mut self,

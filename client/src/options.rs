@@ -14,7 +14,7 @@ pub struct ClientOptions {
     /// falls back to the default unless the server reports exactly one topic.
     pub topic: String,
     /// Total time limit of one call, including retries. A read does not expire while its response
-    /// is arriving.
+    /// is arriving, nor a write while it waits behind others that are being committed.
     pub deadline: Duration,
     /// Timeout for connecting, and for silence on a connection that owes a response. A Fetch's wait
     /// time is added to it. It is shortened when `deadline` is near.

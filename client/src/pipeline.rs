@@ -27,6 +27,7 @@ use quorate_raft::Offset;
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
 use reads::{Read, ReadResult, Reads};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -39,6 +40,8 @@ pub(crate) struct Pipelines {
     connector: Arc<Connector>,
     by_runtime: Mutex<Vec<Pipeline>>,
     encoded_bytes: Arc<Semaphore>,
+    /// The number of calls that have got their memory after a wait.
+    admitted: AtomicU64,
 }
 
 /// The queues and tasks of one runtime.
@@ -78,6 +81,7 @@ impl Pipelines {
         Self {
             connector: Arc::clone(connector),
             by_runtime: Mutex::default(),
+            admitted: AtomicU64::new(0),
             encoded_bytes: Arc::new(Semaphore::new(ENCODED_BYTES_MAX as usize)),
         }
     }
@@ -123,16 +127,23 @@ impl Pipelines {
         queue.call(read, Instant::now()).await
     }
 
-    /// Waits until there is memory for encoding a batch of `bytes`.
+    /// Waits until there is memory for encoding a batch of `bytes`. Fails if no call gets any for a
+    /// whole deadline.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, KeyError> {
         let bytes = bytes.min(ENCODED_BYTES_MAX as usize) as u32;
         if let Ok(permit) = Arc::clone(&self.encoded_bytes).try_acquire_many_owned(bytes) {
             return Ok(permit);
         }
-        let permit = Arc::clone(&self.encoded_bytes).acquire_many_owned(bytes);
-        match Box::pin(timeout(self.connector.options().deadline, permit)).await {
-            Ok(permit) => Ok(permit.expect("the semaphore is never closed")),
-            Err(_) => Err(KeyError::Failed(driver::gave_up(&self.connector, None))),
+        let mut permit = Box::pin(Arc::clone(&self.encoded_bytes).acquire_many_owned(bytes));
+        loop {
+            let before = self.admitted.load(Ordering::Relaxed);
+            if let Ok(permit) = timeout(self.connector.options().deadline, &mut permit).await {
+                self.admitted.fetch_add(1, Ordering::Relaxed);
+                return Ok(permit.expect("the semaphore is never closed"));
+            }
+            if self.admitted.load(Ordering::Relaxed) == before {
+                return Err(KeyError::Failed(driver::gave_up(&self.connector, None)));
+            }
         }
     }
 

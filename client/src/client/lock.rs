@@ -21,7 +21,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 const TTL_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_hours(24);
 
@@ -30,6 +30,9 @@ const HEARTBEATS: u32 = 5;
 
 /// The longest interval at which a contender reads the lock.
 const POLL_MAX: Duration = Duration::from_millis(250);
+
+const TOO_SLOW: KeyError =
+    KeyError::Invalid("no heartbeat was committed within the TTL of the lock. Use a longer TTL");
 
 /// An acquired lock, created by [`Client::lock`]. A background task sends its heartbeats.
 ///
@@ -85,7 +88,8 @@ impl Client {
     /// not respond is not counted. This method is cancel safe.
     ///
     /// # Errors
-    /// Fails unless `ttl` is between 100 ms and one day. See also [`Self::get`].
+    /// Fails unless `ttl` is between 100 ms and one day, and longer than a commit takes. See also
+    /// [`Self::get`].
     pub async fn lock(
         &self,
         name: impl AsRef<[u8]>,
@@ -109,9 +113,14 @@ impl Client {
             // If this future is dropped, the task drops its result, which releases the lock.
             let claim = tokio::spawn(keys.clone().claim(vacant));
             match claim.await.map_err(|_| task_ended())? {
-                Ok(lock) if lock.regained().await => return Ok(lock),
+                Ok(lock) => match timeout(self.connector.options().deadline, lock.regained()).await
+                {
+                    Ok(true) => return Ok(lock),
+                    Ok(false) => {}
+                    Err(_) => return Err(TOO_SLOW),
+                },
                 // A claim that was stored without our knowledge expires like any other.
-                Ok(_) | Err(KeyError::ConditionFailed(_) | KeyError::Unknown(_)) => {}
+                Err(KeyError::ConditionFailed(_) | KeyError::Unknown(_)) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -134,7 +143,9 @@ impl LockKeys {
         let (mut seen, mut silence) = (self.observe().await?, Duration::ZERO);
         loop {
             let ttl = seen.owners_ttl().unwrap_or(self.ttl);
-            if seen.lock.entry.is_none() || silence >= ttl {
+            // If somebody has deleted only the lock key, its owner may not have noticed yet.
+            let is_released = seen.lock.entry.is_none() && seen.heartbeat.entry.is_none();
+            if is_released || silence >= ttl {
                 return Ok(seen);
             }
             let interval = POLL_MAX.min(ttl / 10);

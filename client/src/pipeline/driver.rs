@@ -201,6 +201,10 @@ impl<W: Workload> Driver<'_, W> {
             }
             if !is_ending {
                 self.work.send(session, now);
+                // Cancelled calls may have been the only ones.
+                if !session.transport.awaits_response() && self.work.oldest().is_none() {
+                    return Ok(());
+                }
                 due = due.into_iter().chain(self.work.resume_at()).min();
             }
             let is_waiting = session.transport.awaits_response();

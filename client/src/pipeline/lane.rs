@@ -98,6 +98,9 @@ pub(super) struct Lane {
     /// The unused producers of any other lane. The last one is reused first, to keep them few.
     spare: Vec<Producer>,
     merged_bytes_max: usize,
+    /// When a batch last got its result. The deadlines of waiting calls count from no earlier, so a
+    /// backlog slows its callers down instead of failing them.
+    progressed_at: Instant,
 }
 
 impl Lane {
@@ -115,6 +118,7 @@ impl Lane {
             sequence: Producer::new(),
             spare: Vec::new(),
             merged_bytes_max: KEYLESS_BYTES_MAX,
+            progressed_at: Instant::now(),
         }
     }
 
@@ -124,7 +128,7 @@ impl Lane {
         let first = batches.find_map(|batch| batch.parts.first());
         first
             .map(|(_, call)| call.began)
-            .or_else(|| self.queue.oldest())
+            .or_else(|| Some(self.queue.oldest()?.max(self.progressed_at)))
     }
 
     /// Queues as many batches on `session` as the limits allow, and returns their number.
@@ -135,6 +139,10 @@ impl Lane {
         }
         let before = self.sent.len();
         if self.sent.is_empty() {
+            for batch in &mut self.undecided {
+                batch.parts.retain(|(_, call)| !call.is_cancelled());
+            }
+            self.settle();
             // The sequence numbers after the retried batches may have been given up.
             self.is_draining = self.is_ordered && !self.undecided.is_empty();
             for batch in take(&mut self.undecided) {
@@ -205,7 +213,8 @@ impl Lane {
             None => first.batch.clone(),
         };
         let mut next_index = 0;
-        let parts = calls.into_iter().map(|call| {
+        let parts = calls.into_iter().map(|mut call| {
+            call.began = call.began.max(self.progressed_at);
             let index = next_index;
             next_index += i64::from(call.request.count);
             (index, call)
@@ -243,6 +252,9 @@ impl Lane {
         match result {
             Ok(base) => self.on_stored(batch, base),
             Err(error) => self.on_refused(batch, Arc::new(error)),
+        }
+        if self.undecided.is_empty() {
+            self.progressed_at = Instant::now();
         }
         self.settle();
         calls
@@ -347,7 +359,9 @@ impl Lane {
             }
         }
         self.settle();
-        self.queue.expire(cutoff, error);
+        if self.progressed_at <= cutoff {
+            self.queue.expire(cutoff, error);
+        }
     }
 
     /// Gives up the batches that wait for a retry.

@@ -21,6 +21,10 @@ pub(super) struct Call<R, T> {
 }
 
 impl<R, T> Call<R, T> {
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.reply.is_closed()
+    }
+
     pub(super) fn finish(self, result: Result<T, KeyError>) {
         // The caller may have cancelled.
         let _ = self.reply.send(result);
@@ -118,7 +122,7 @@ impl<R, T> Queue<R, T> {
 
     /// Returns calls to their former places, unless they were cancelled meanwhile.
     pub(super) fn put_back(&self, calls: impl IntoIterator<Item = Call<R, T>>) {
-        let wanted = calls.into_iter().filter(|call| !call.reply.is_closed());
+        let wanted = calls.into_iter().filter(|call| !call.is_cancelled());
         lock(&self.state)
             .calls
             .extend(wanted.map(|call| (call.ticket, call)));

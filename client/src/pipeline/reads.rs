@@ -37,6 +37,8 @@ pub(super) struct Reads {
     /// The calls that wait for a response. A call that has expired leaves `None`.
     sent: VecDeque<Option<Call<Read, ReadResult>>>,
     resume_at: Option<Instant>,
+    /// When a part of the next response last arrived. Its call's deadline counts from no earlier.
+    arriving_at: Option<Instant>,
 }
 
 impl Reads {
@@ -45,15 +47,24 @@ impl Reads {
             queue: Arc::clone(queue),
             sent: VecDeque::new(),
             resume_at: None,
+            arriving_at: None,
         }
     }
 }
 
 impl Workload for Reads {
     fn oldest(&self) -> Option<Instant> {
-        // The first call's deadline moves while its response arrives.
-        let sent = self.sent.iter().flatten().take(2).map(|call| call.began);
-        sent.chain(self.queue.oldest()).min()
+        let mut others = self
+            .sent
+            .iter()
+            .skip(self.arriving_at.is_some().into())
+            .flatten();
+        let began = [
+            self.arriving_at,
+            others.next().map(|call| call.began),
+            self.queue.oldest(),
+        ];
+        began.into_iter().flatten().min()
     }
 
     fn waiting(&self) -> usize {
@@ -87,9 +98,7 @@ impl Workload for Reads {
     }
 
     fn on_partial_response(&mut self, now: Instant) {
-        if let Some(Some(call)) = self.sent.front_mut() {
-            call.began = now;
-        }
+        self.arriving_at = Some(now);
     }
 
     fn on_response(
@@ -109,6 +118,7 @@ impl Workload for Reads {
             Err(error) if !error.is_verdict() => return Err(error),
             verdict => verdict,
         };
+        self.arriving_at = None;
         session.note_verdict(verdict.as_ref().err());
         let call = self
             .sent
@@ -124,11 +134,13 @@ impl Workload for Reads {
     }
 
     fn on_disconnect(&mut self) {
+        self.arriving_at = None;
         self.queue.put_back(self.sent.drain(..).flatten());
     }
 
     fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
-        for place in &mut self.sent {
+        self.arriving_at.take_if(|at| *at <= cutoff);
+        for place in self.sent.iter_mut().skip(self.arriving_at.is_some().into()) {
             if let Some(call) = place.take_if(|call| call.began <= cutoff) {
                 call.finish(Err(KeyError::Failed(Arc::clone(error))));
             }

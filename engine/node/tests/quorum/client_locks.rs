@@ -36,6 +36,17 @@ async fn contender_waits_for_the_owners_ttl_unless_the_lock_is_released_or_dropp
     Ok(())
 }
 
+#[tokio::test]
+async fn deleting_the_lock_key_does_not_give_two_owners() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let old = client.lock("job", "old", s(2)).await?;
+    client.delete("job/lock").await?;
+    let _new = client.lock("job", "new", s(600)).await?;
+    assert!(!old.is_held());
+    Ok(())
+}
+
 #[test]
 fn paused_owner_is_replaced_and_learns_it() -> TestResult {
     let voter = voter().start()?;

@@ -1,7 +1,8 @@
 //! Tests how the Rust client merges, retries and cancels calls, and how it uses connections.
 
 use crate::common::keys::{
-    client_of, client_with, lose_responses, records_until, relayed, set_policy, with_conditions,
+    client_of, client_with, gzipped, lose_responses, records_until, relayed, set_policy,
+    with_conditions,
 };
 use crate::common::{
     RawClient, TestResult, WAIT_LIMIT, fault_voters, read_all, run, s, voter, voters, wait_for,
@@ -176,6 +177,31 @@ async fn retry_of_a_forgotten_producer_is_unknown_and_not_stored_again() -> Test
         .iter()
         .filter(|record| record.value != Some(Bytes::new()));
     assert_eq!(has_text.count(), 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn backlog_that_outlasts_the_deadline_is_committed() -> TestResult {
+    let (voter, network) = relayed(voter().alone().configure()?)?;
+    let client = ClientBuilder::new(voter.bootstrap())
+        .deadline(s(3))
+        .connect()
+        .await?;
+    network.set_way(
+        1,
+        -1,
+        Way {
+            delay: 5 * TICK,
+            ..Way::default()
+        },
+    );
+    // Compressed batches are not merged, so these need 40 round trips.
+    let record = gzipped(&batch([""]))?;
+    assert!(
+        try_join_all((0..200).map(|_| client.append(record.clone())))
+            .await?
+            .is_sorted()
+    );
     Ok(())
 }
 
