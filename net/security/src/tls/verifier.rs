@@ -8,6 +8,7 @@ use super::chains::{Purpose, TrustStore};
 use super::masked::Masked;
 use super::refusal::Refusal;
 use super::rules::CertificateRules;
+use super::well_formed;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_name;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -15,6 +16,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Checks a server's certificate and, unless told otherwise, its name.
 #[derive(Debug)]
@@ -52,6 +54,10 @@ fn check_trusted(
     now: UnixTime,
     has_purpose: fn(&Details) -> bool,
 ) -> Result<(), Error> {
+    if let Ok((_, parsed)) = X509Certificate::from_der(certificate) {
+        well_formed::check(&parsed)
+            .map_err(|fault| Refusal::error(format!("its certificate {fault}. Issue it again")))?;
+    }
     ParsedCertificate::try_from(&Masked::new(certificate).copy)?;
     let details = Details::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
     let now_s = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
