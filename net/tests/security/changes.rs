@@ -288,6 +288,26 @@ fn restored_node_that_would_be_open_waits_for_its_rules() {
 }
 
 #[test]
+fn one_of_two_client_listeners_cannot_lose_its_login() {
+    let (dir, mut settings) = with_files(Protocol::SaslPlaintext, "");
+    let mut second = settings.listeners[1].clone();
+    second.name = "SECOND".to_owned();
+    settings.listeners.push(second);
+    settings.rules_file = None;
+    let load = |settings| Guard::load(settings, Problems::default(), Some(dir.path().into()));
+    load(settings.clone())
+        .unwrap()
+        .begin_enforcing(None)
+        .unwrap();
+    settings.listeners[2].protocol = Protocol::Plaintext;
+    let error = load(settings).map(drop).unwrap_err().to_string();
+    assert!(
+        error.contains("the listener SECOND admits anyone"),
+        "{error}"
+    );
+}
+
+#[test]
 fn node_without_its_users_fails_no_login_before_it_has_met_the_quorum() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     fs::remove_file(dir.path().join("users.txt")).unwrap();

@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 
 const PERMISSIONS_HINT: &str = "\
     A user needs DESCRIBE on the topic to see groups, READ to reset them, and \
-    DELETE to delete them. A log with records=kraft has no groups";
+    DELETE to delete them. A rule for a group can deny it too. \
+    A log with records=kraft has no groups";
 
 #[derive(Serialize)]
 struct Group {

@@ -200,6 +200,7 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
     );
     fs::remove_file(dir.join("quorate-security"))?;
     fs::remove_file(dir.join("quorate-enforced"))?;
+    fs::remove_file(secured.voters.log_dir(3).join("quorate-enforced"))?;
     let whole = fs::read_to_string(&config)?;
     fs::write(&config, whole.replace("authorizer.class.name", "#"))?;
     secured.voters.start(3)?;

@@ -2,8 +2,7 @@
 //! control never costs a majority its election.
 
 use crate::common::{
-    Finished, RawClient, Started, TestResult, WAIT_LIMIT, assert_refused, get, quorate, s,
-    scratch_dir,
+    Finished, Started, TestResult, WAIT_LIMIT, assert_refused, get, quorate, s, scratch_dir,
 };
 use quorate_client::ClientBuilder;
 use std::fs;
@@ -90,7 +89,7 @@ impl Guarded {
 
     /// Asks for a reassignment, and waits until it is held back for `stopped` with `voters` left.
     fn expect_wait(&self, target: &str, stopped: u16, voters: &str) {
-        let remedy = format!("refuse it in an election: {stopped}. Start them, or reassign");
+        let remedy = format!("refuse it in an election: {stopped}. Start them");
         self.nodes.wait_for("the remedy", || {
             let Finished { stdout, .. } =
                 self.nodes.ask(&["quorum", "reassign", "--voters", target]);
@@ -118,6 +117,24 @@ fn a_node_becomes_a_voter_only_after_the_voters_that_stay_have_its_right() -> Te
     quorum.nodes.kill(1);
     quorum.restart(3);
     assert_eq!(quorum.nodes.get("color").trim(), "blue");
+    Ok(())
+}
+
+#[test]
+fn a_new_super_user_waits_for_a_voter_that_was_down_while_the_setting_changed() -> TestResult {
+    let mut quorum = Guarded::start(3)?;
+    (1..=3).for_each(|id| quorum.nodes.kill(id));
+    for id in [1, 2, 4] {
+        let settings = fs::read_to_string(quorum.config(id))?;
+        fs::write(
+            quorum.config(id),
+            settings.replace("CN=n3", "CN=n3;User:CN=n4"),
+        )?;
+    }
+    quorum.restart(1);
+    quorum.restart(2);
+    quorum.add_node(4)?;
+    quorum.expect_wait("1,2,3,4", 3, "1,2,3");
     Ok(())
 }
 
@@ -162,6 +179,8 @@ fn the_directory_and_the_log_each_keep_a_node_without_its_settings_from_starting
     fs::write(&record, "")?;
     assert_refused(&nodes.refused(1, &[]), &["has enforced access rules"]);
     fs::remove_file(&record)?;
+    assert_refused(&nodes.refused(1, &[]), &["has enforced access rules"]);
+    fs::remove_file(nodes.dir(1).join("__cluster_metadata-0/quorate-enforced"))?;
     assert_refused(&nodes.refused(1, &[]), &["the log has access rules"]);
     nodes.start_with(1, &["--set", OVERRIDE]);
     assert_eq!(nodes.get("color").trim(), "blue");
@@ -188,7 +207,7 @@ fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestRes
         2,
         &["--join", &nodes.peer(1), "--listen-peers", &nodes.peer(2)],
     );
-    assert_refused(&joined, &["the log has users"]);
+    assert_refused(&joined, &["would be unprotected"]);
     nodes.kill(1);
     assert_refused(&nodes.refused(1, &[]), &["has enforced users"]);
     // An authorizer does not make up for the logins, because it may trust anonymous clients.
@@ -339,26 +358,25 @@ fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
 }
 
 #[test]
-fn a_new_node_that_admits_anyone_serves_no_client_of_a_quorum_with_certificates() -> TestResult {
-    let (mut nodes, _files, config) = with_certificates()?;
-    let (leader, own) = (nodes.peer(1), nodes.peer(2));
-    let open = "listener.security.protocol.map=CLIENT:PLAINTEXT,CONTROLLER:SSL";
-    let flags = [
-        "--config",
-        &config,
-        "--set",
-        open,
-        "--join",
-        &leader,
-        "--listen-peers",
-        &own,
-    ];
-    nodes.start_with(2, &flags);
-    nodes.wait_for_log(
-        2,
-        "clients need no login and no certificate here, but they do at node 1",
-    );
-    assert!(RawClient::connect(&nodes.client(2))?.produce(&[]).is_err());
+fn a_new_node_that_admits_anyone_stops_and_remembers_the_certificates_of_its_quorum() -> TestResult
+{
+    let (nodes, _files, config) = with_certificates()?;
+    for (id, listener) in [(2, "client"), (3, "controller")] {
+        let (leader, own) = (nodes.peer(1), nodes.peer(id));
+        let open = format!("listener.name.{listener}.ssl.client.auth=none");
+        let flags = [
+            "--config",
+            &config,
+            "--set",
+            &open,
+            "--join",
+            &leader,
+            "--listen-peers",
+            &own,
+        ];
+        assert_refused(&nodes.refused(id, &flags), &["node 1 requires", OVERRIDE]);
+        assert_refused(&nodes.refused(id, &flags), &["has enforced"]);
+    }
     Ok(())
 }
 

@@ -44,8 +44,8 @@ impl Broker {
             let has_same = guard.has_same_settings(voter.replica.id);
             match source {
                 AdmittedBy::Everyone | AdmittedBy::OwnFiles => true,
-                // No leader can know with which settings a stopped node will start.
-                AdmittedBy::Settings => has_same != Some(false),
+                // A voter that this leader has never heard from may have older settings.
+                AdmittedBy::Settings => has_same.unwrap_or(voter.log_end_offset.is_some()),
                 AdmittedBy::Files => {
                     has_same == Some(true) || self.directory.is_kafka(voter.replica.id)
                 }

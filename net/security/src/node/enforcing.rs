@@ -45,9 +45,13 @@ impl Guard {
     /// them first and then restarting each node.
     ///
     /// # Errors
-    /// Fails if the log has access control, and this node has none.
+    /// Fails if the log has access control, and this node has none. Also fails if a voter requires
+    /// more authentication.
     #[doc(hidden)]
     pub fn check_replicated(&self, tables: Option<&AccessTables>) -> Result<(), SecurityError> {
+        if self.is_locked() {
+            self.check_demanded()?;
+        }
         let Some(tables) = tables.filter(|_| !self.has_users_or_rules()) else {
             return Ok(());
         };

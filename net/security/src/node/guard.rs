@@ -16,7 +16,7 @@ use super::change::Change;
 use super::logged::lists;
 use super::logged::marker::rules_at_switch;
 use super::logged::view::View;
-use super::protection::{Protection, authenticates_clients};
+use super::protection::Protection;
 use super::restored::finish_restore;
 use super::rules::Rule;
 use super::state::{KnownVoter, State, Voters, authorizer_checksum};
@@ -59,6 +59,8 @@ pub(super) struct Observations {
     checksums: BTreeMap<NodeId, (i64, i64)>,
     pub(super) missing: Missing,
     pub(super) lockout_status: LockoutStatus,
+    /// The authentication of other nodes that this node's settings fall short of.
+    pub(super) demanded: Protection,
     /// The first error from the last reload.
     file_fault: Option<String>,
     /// A description of how the security files differ from the log.
@@ -124,12 +126,11 @@ impl Guard {
         };
 
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
-        guard.seen().missing.admits_anyone = authenticates_clients(&guard.settings) == Some(false);
         guard.seen().missing.allows_downgrade = guard.settings.allows_downgrade();
         if let Some(dir) = &guard.data_dir {
             finish_restore(&guard.settings, dir)?;
             let source = format!("the data directory {} has enforced", dir.display());
-            Protection::recorded(dir).check(&guard.settings, &source)?;
+            Protection::recorded(&guard.settings, dir).check(&guard.settings, &source)?;
             guard.seen().missing.loaded = FileSet::loaded_in(dir);
         } else {
             // No raft loop will name a leader.

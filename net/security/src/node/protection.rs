@@ -1,12 +1,13 @@
 //! Keeps a secured log from opening because a node has lost its security settings.
 //!
-//! Three sources say which protection a log needs: the users and ACL rules in the log, the file
-//! `quorate-enforced`, and the files that a restore or an older release has left. All of them pass
-//! through [`Protection::check`]. A node that fails the check does not start, and a running node
-//! stops if it replicates users that it cannot authenticate.
+//! Four sources say which protection a log needs: the users and ACL rules in the log, the file
+//! `quorate-enforced`, the files that a restore or an older release has left, and the reports of
+//! the voters that a node meets at its start. All of them pass through [`Protection::check`]. A
+//! node that fails the check does not start, or stops as soon as it learns the reason.
 //!
 //! `quorate-enforced` is written before a node listens, with one line for each protection that it
-//! enforces. Older releases ignore the file.
+//! enforces. The log's folder has a copy, because that folder can be restored on its own. Older
+//! releases ignore the file.
 
 use super::rewrite::replace;
 use super::unswitched::missing::{FileSet, HAS_AUTHORIZER};
@@ -15,7 +16,7 @@ use crate::settings::{DOWNGRADE_KEY, ListenerSettings, NodeSettings};
 use quorate_format::AccessTable;
 use quorate_storage::AccessTables;
 use quorate_wire::ListenerKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 pub(super) const ENFORCED_NAME: &str = "quorate-enforced";
@@ -25,6 +26,7 @@ const RULES: u8 = HAS_AUTHORIZER.cast_unsigned();
 const CLIENT_USERS: u8 = 1 << 4;
 const CLIENT_AUTHENTICATION: u8 = 1 << 5;
 const PEER_AUTHENTICATION: u8 = 1 << 6;
+const ALL_CLIENTS: u8 = 1 << 7;
 
 /// The kinds of access control that a node enforces, or that its data needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub(super) struct Protection {
     pub client_authentication: bool,
     /// A controller listener requires a login or a certificate.
     pub peer_authentication: bool,
+    /// Every client listener requires a login or a certificate, and there is at least one.
+    pub all_clients: bool,
 }
 
 impl Protection {
@@ -53,6 +57,8 @@ impl Protection {
                 .any(|listener| listener.protocol.has_login()),
             client_authentication: has_authentication(ListenerKind::Client),
             peer_authentication: has_authentication(ListenerKind::Controller),
+            all_clients: has_authentication(ListenerKind::Client)
+                && open_client_listener(settings).is_none(),
         }
     }
 
@@ -63,6 +69,7 @@ impl Protection {
             | flag(self.client_users, CLIENT_USERS)
             | flag(self.client_authentication, CLIENT_AUTHENTICATION)
             | flag(self.peer_authentication, PEER_AUTHENTICATION)
+            | flag(self.all_clients, ALL_CLIENTS)
     }
 
     pub(super) fn from_flags(flags: u8) -> Self {
@@ -72,11 +79,41 @@ impl Protection {
             client_users: flags & CLIENT_USERS != 0,
             client_authentication: flags & CLIENT_AUTHENTICATION != 0,
             peer_authentication: flags & PEER_AUTHENTICATION != 0,
+            all_clients: flags & ALL_CLIENTS != 0,
         }
     }
 
-    /// Returns the protection that the data directory has had. An unreadable record demands all.
-    pub(super) fn recorded(dir: &Path) -> Self {
+    /// Returns the authentication that a node needs next to a voter that reports `flags`. A voter
+    /// that admits anyone on some client listener demands nothing of clients.
+    pub(super) fn of_voter(flags: u8) -> Self {
+        let Self {
+            peer_authentication,
+            all_clients,
+            ..
+        } = Self::from_flags(flags);
+        Self {
+            client_authentication: all_clients,
+            peer_authentication,
+            all_clients,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn or(self, other: Self) -> Self {
+        Self {
+            users: self.users || other.users,
+            ..Self::from_flags(self.flags() | other.flags())
+        }
+    }
+
+    /// Returns the protection that the data directory has had.
+    pub(super) fn recorded(settings: &NodeSettings, dir: &Path) -> Self {
+        let records = record_dirs(settings, dir).map(|dir| Self::read(&dir));
+        records.into_iter().fold(Self::default(), Self::or)
+    }
+
+    /// Reads the record in one directory. An unreadable record demands all.
+    fn read(dir: &Path) -> Self {
         let text = match fs::read_to_string(dir.join(ENFORCED_NAME)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let FileSet { users, rules } = FileSet::loaded_in(dir);
@@ -95,21 +132,32 @@ impl Protection {
             client_users: is_on("client.users"),
             client_authentication: is_on("client.authentication"),
             peer_authentication: is_on("peer.authentication"),
+            all_clients: is_on("client.authentication") && is_on("all.clients"),
         }
     }
 
     /// Durably records the protection of `settings` in the data directory. Only a deliberate
     /// downgrade removes anything from the record.
     pub(super) fn record(settings: &NodeSettings, dir: &Path) -> io::Result<()> {
-        let (recorded, mut new) = (Self::recorded(dir), Self::configured(settings));
-        if !settings.allows_downgrade() {
-            new.rules |= recorded.rules;
-            new.users |= recorded.users;
-            new.client_users |= recorded.client_users;
-            new.client_authentication |= recorded.client_authentication;
-            new.peer_authentication |= recorded.peer_authentication;
+        Self::configured(settings).add_to_record(settings, dir)
+    }
+
+    pub(super) fn add_to_record(self, settings: &NodeSettings, dir: &Path) -> io::Result<()> {
+        let new = match settings.allows_downgrade() {
+            true => self,
+            false => self.or(Self::recorded(settings, dir)),
+        };
+        let [data, log] = record_dirs(settings, dir);
+        new.write(&data)?;
+        // A restore records its protection before the log's folder exists.
+        if log.is_dir() {
+            new.write(&log)?;
         }
-        if new == recorded {
+        Ok(())
+    }
+
+    fn write(self, dir: &Path) -> io::Result<()> {
+        if self == Self::read(dir) {
             return Ok(());
         }
         let Self {
@@ -118,11 +166,12 @@ impl Protection {
             client_users,
             client_authentication,
             peer_authentication,
-        } = new;
+            all_clients,
+        } = self;
         let text = format!(
             "rules={rules}\nusers={users}\nclient.users={client_users}\n\
              client.authentication={client_authentication}\n\
-             peer.authentication={peer_authentication}\n"
+             peer.authentication={peer_authentication}\nall.clients={all_clients}\n"
         );
         replace(&dir.join(ENFORCED_NAME), &text)
     }
@@ -149,12 +198,16 @@ impl Protection {
             && !configured.peer_authentication
             && configured.client_authentication
             && !configured.rules;
+        let opened =
+            open_client_listener(settings).filter(|_| self.all_clients && !configured.rules);
         let fault = if self.rules && !configured.rules {
             "access rules, but authorizer.class.name is not set"
         } else if lacks_logins && !all_listeners_authenticate(settings) {
             "users, but clients need no login (listener.security.protocol.map)"
         } else if opens_to_clients {
-            "client certificates, but clients need none (ssl.client.auth)"
+            "client certificates or logins, but clients need neither (ssl.client.auth)"
+        } else if let Some(ListenerSettings { name, .. }) = opened {
+            &format!("authentication of all clients, but the listener {name} admits anyone")
         } else if opens_to_peers {
             "authentication of nodes, but the controller listener admits anyone (ssl.client.auth)"
         } else {
@@ -180,12 +233,13 @@ fn listeners(
         .filter(move |listener| listener.kind == kind)
 }
 
-/// Returns whether the node's client listeners require a login or a certificate. Returns `None` if
-/// they differ, or if there is none.
-pub(super) fn authenticates_clients(settings: &NodeSettings) -> Option<bool> {
-    let mut each = listeners(settings, ListenerKind::Client).map(|one| settings.authenticates(one));
-    let first = each.next()?;
-    each.all(|other| other == first).then_some(first)
+/// Returns the data directory and the log's folder in it.
+fn record_dirs(settings: &NodeSettings, dir: &Path) -> [PathBuf; 2] {
+    [dir.to_owned(), dir.join(format!("{}-0", settings.topic))]
+}
+
+fn open_client_listener(settings: &NodeSettings) -> Option<&ListenerSettings> {
+    listeners(settings, ListenerKind::Client).find(|listener| !settings.authenticates(listener))
 }
 
 fn all_listeners_authenticate(settings: &NodeSettings) -> bool {

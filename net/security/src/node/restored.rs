@@ -92,7 +92,7 @@ pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), 
         rules.check(settings, &format!("{} has", file.display()))?;
     }
     // The lasting record must exist before the note is removed.
-    Protection::recorded(dir).check(settings, "the backup was restored with")?;
+    Protection::recorded(settings, dir).check(settings, "the backup was restored with")?;
     let finished = Protection::record(settings, dir)
         .and_then(|()| demand_rules(settings, dir))
         .and_then(|_| fs::remove_file(note));

@@ -24,7 +24,7 @@ message! {
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// Bit flags that describe the sender's security setup, or 0 if not reported.
         ///
-        /// - bit 0: set between nodes. Clients get only bits 3 to 6
+        /// - bit 0: set between nodes. Clients get only bits 3 to 7
         /// - bit 1: the users file has entries
         /// - bit 2: the ACL file has entries
         /// - bit 3: an authorizer is configured
@@ -58,7 +58,7 @@ message! {
         security_checksum: i64 [0 +] [tag 10000] [ignorable];
         /// Bit flags that describe the sender's security setup, or 0 if not reported.
         ///
-        /// - bit 0: set between nodes. Clients get only bits 3 to 6
+        /// - bit 0: set between nodes. Clients get only bits 3 to 7
         /// - bit 1: the users file has entries
         /// - bit 2: the ACL file has entries
         /// - bit 3: an authorizer is configured

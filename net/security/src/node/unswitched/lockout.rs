@@ -1,14 +1,13 @@
 //! Enforces the lockout of a node whose users or ACL file is missing. The policy is in
 //! `missing.rs`.
 
-use super::missing::{AUTHENTICATES_CLIENTS, FileSet, HAS_AUTHORIZER, LOADED_NAME, LockoutStatus};
+use super::missing::{FileSet, HAS_AUTHORIZER, LOADED_NAME, LockoutStatus};
 use crate::SecurityError;
 use crate::node::guard::{Guard, Observations};
 use crate::node::principal::Principal;
-use crate::node::protection::authenticates_clients;
+use crate::node::protection::{ENFORCED_NAME, Protection};
 use crate::node::rewrite::replace;
 use crate::node::rules::Rights;
-use crate::settings::DOWNGRADE_KEY;
 use quorate_problems::{Problem, ProblemKind};
 use quorate_raft::{Instant, NodeId};
 use std::net::IpAddr;
@@ -40,12 +39,8 @@ impl Guard {
         let (files, voter) = match self.lockout_status() {
             LockoutStatus::Open | LockoutStatus::Unsure => return None,
             LockoutStatus::Locked(files, voter) => (files, voter),
-            LockoutStatus::Unauthenticated(voter) => {
-                return Some(format!(
-                    "clients need no login and no certificate here, but they do at node {voter}. \
-                     {LOCKED}. Restart it with the security settings of its quorum, or with \
-                     {DOWNGRADE_KEY}=true"
-                ));
+            LockoutStatus::Unauthenticated(_) => {
+                return Some(self.check_demanded().err()?.to_string());
             }
             LockoutStatus::Unguarded(voter) => {
                 return Some(format!(
@@ -66,6 +61,37 @@ impl Guard {
         Some(format!(
             "{paths} {verb} missing, and {why}. {LOCKED}. {COPY_HINT}"
         ))
+    }
+
+    /// Fails if this node has started with less authentication than a voter requires.
+    pub(in crate::node) fn check_demanded(&self) -> Result<(), SecurityError> {
+        let seen = self.seen();
+        match seen.lockout_status {
+            LockoutStatus::Unauthenticated(voter) => seen
+                .demanded
+                .check(&self.settings, &format!("node {voter} requires")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Records the protection for whose lack this node is locked, because the node replicates
+    /// records that it must not serve after a restart either. The write blocks, but a locked node
+    /// never leads.
+    fn record_demanded(&self, seen: &Observations) {
+        let rules = match seen.lockout_status {
+            LockoutStatus::Unguarded(_) => true,
+            LockoutStatus::Unauthenticated(_) => false,
+            _ => return,
+        };
+        let demanded = Protection {
+            rules,
+            ..seen.demanded
+        };
+        if let Some(dir) = &self.data_dir
+            && let Err(error) = demanded.add_to_record(&self.settings, dir)
+        {
+            tracing::warn!(%error, "cannot write {ENFORCED_NAME}");
+        }
     }
 
     fn paths_of(&self, files: FileSet) -> String {
@@ -89,12 +115,8 @@ impl Guard {
     /// control is configured.
     #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
-        let authentication = match authenticates_clients(&self.settings) {
-            Some(true) => AUTHENTICATES_CLIENTS,
-            _ => 0,
-        };
         let filled = Some(self.state().filled()).filter(|_| !self.is_switched());
-        filled.unwrap_or_default().to_wire() | self.protection_flags() | authentication
+        filled.unwrap_or_default().to_wire() | self.protection_flags()
     }
 
     /// Fails while this node lacks the users, ACL rules or authorizer that other voters have.
@@ -164,8 +186,12 @@ impl Guard {
         let mut seen = self.seen();
         seen.missing.on_report(now, node, files);
         seen.missing.on_authorizer(node, bits & HAS_AUTHORIZER != 0);
-        seen.missing
-            .on_authentication(node, bits & AUTHENTICATES_CLIENTS != 0);
+        let demanded = Protection::of_voter(bits.cast_unsigned());
+        let falls_short = demanded.check(&self.settings, "").is_err();
+        if falls_short {
+            seen.demanded = seen.demanded.or(demanded);
+        }
+        seen.missing.on_authentication(node, falls_short);
         self.review(&mut seen);
     }
 
@@ -264,6 +290,7 @@ impl Guard {
         self.is_locked.store(is_locked, Ordering::Release);
         if std::mem::replace(&mut seen.lockout_status, lockout_status) != lockout_status {
             self.raise_generation();
+            self.record_demanded(seen);
         }
     }
 }

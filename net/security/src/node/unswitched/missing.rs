@@ -9,8 +9,8 @@
 //! let a running quorum enable or disable ACLs: a node that had already reached the quorum, and one
 //! that has had rules itself. Such nodes merely do not lead while most voters have an authorizer.
 //!
-//! In the same way, a node that authenticates no client is locked if a voter authenticates all of
-//! its clients when the node starts.
+//! A node is locked in the same way if it starts with less authentication than a voter has. It then
+//! also stops (`enforcing.rs`).
 
 use quorate_raft::{Instant, NodeId};
 use std::collections::BTreeMap;
@@ -31,9 +31,6 @@ const REPORTS_MAX: usize = 256;
 
 /// The flag, combined with [`FileSet::to_wire`], that says a node has an authorizer.
 pub(in crate::node) const HAS_AUTHORIZER: i8 = 1 << 3;
-
-/// The flag that says that every client listener of a node requires a login or a certificate.
-pub(in crate::node) const AUTHENTICATES_CLIENTS: i8 = 1 << 7;
 
 /// A subset of the two security files: the users file and the ACL file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,8 +113,7 @@ pub(in crate::node) enum LockoutStatus {
     /// The node refuses clients because it has no authorizer, while the voter with the given ID has
     /// one.
     Unguarded(NodeId),
-    /// The node refuses clients because it would admit anyone, while the voter with the given ID
-    /// authenticates all of its clients.
+    /// The node would admit anyone where the voter with the given ID requires authentication.
     Unauthenticated(NodeId),
 }
 
@@ -138,9 +134,7 @@ pub(in crate::node) struct Missing {
     pub(in crate::node) allows_downgrade: bool,
     /// The nodes with an authorizer, and whether they had it when this node started.
     authorizers: BTreeMap<NodeId, bool>,
-    /// Whether this node has client listeners, and none of them requires authentication.
-    pub(in crate::node) admits_anyone: bool,
-    /// The nodes that authenticate all clients, and whether they did when this node started.
+    /// The nodes that require more authentication than this one, and whether they did at its start.
     authenticators: BTreeMap<NodeId, bool>,
     leader: Option<NodeId>,
     /// Whether this node has been the leader at any time since it started.
@@ -177,7 +171,7 @@ impl Missing {
         track(&mut self.authorizers, node, has_one, !self.has_met_quorum);
     }
 
-    /// Records whether a peer authenticates all of its clients.
+    /// Records whether a peer requires more authentication than this node.
     pub(in crate::node) fn on_authentication(&mut self, node: NodeId, is_on: bool) {
         track(&mut self.authenticators, node, is_on, !self.has_met_quorum);
     }
@@ -223,9 +217,7 @@ impl Missing {
         {
             return LockoutStatus::Unguarded(voter);
         }
-        if self.admits_anyone
-            && let Some(voter) = voter_at_start(&self.authenticators)
-        {
+        if let Some(voter) = voter_at_start(&self.authenticators) {
             return LockoutStatus::Unauthenticated(voter);
         }
         for (node, (files, since)) in &self.reports {
