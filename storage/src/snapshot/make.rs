@@ -80,6 +80,8 @@ pub struct SnapshotPlan {
     is_late: bool,
     /// The offset below which records expire regardless of their timestamps.
     pub(super) expired_end: Offset,
+    /// The quorum's high watermark, which lies beyond `committed` if the plan follows a leader.
+    high_watermark: Offset,
     pub(super) tombstones_end: Option<Offset>,
     pub(super) ages: Option<Ages>,
     pub(super) stop: Arc<AtomicBool>,
@@ -114,6 +116,7 @@ impl SnapshotPlan {
             outline: None,
             is_late: false,
             expired_end: Offset(0),
+            high_watermark: committed,
             tombstones_end: None,
             ages: None,
             stop: Arc::default(),
@@ -135,6 +138,14 @@ impl SnapshotPlan {
     #[must_use]
     pub fn with_held_bytes_max(mut self, bytes: usize) -> Self {
         self.held_bytes_max = bytes;
+        self
+    }
+
+    /// Sets the offset up to which readers may have read before retention removes any record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_high_watermark(mut self, offset: Offset) -> Self {
+        self.high_watermark = offset;
         self
     }
 
@@ -353,7 +364,7 @@ impl SnapshotPlan {
                 // Retention removes keys without tombstones, so every watch that has not read up
                 // to this moment may have missed a deletion.
                 Cleanup::Delete if self.save.is_none() => {
-                    self.committed.max(self.tombstones_from())
+                    self.high_watermark.max(self.tombstones_from())
                 }
                 _ => self.tombstones_from(),
             }),

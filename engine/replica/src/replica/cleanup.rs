@@ -84,6 +84,8 @@ pub(super) struct Cleaner {
     searched_at: Option<Instant>,
     /// The policy that the latest snapshot plan is based on, and the flag that cancels the plan.
     planned: Option<(CleanupPolicy, Arc<AtomicBool>)>,
+    /// Whether the latest snapshot plan was made under `cleanup.policy=delete`.
+    plans_retention: bool,
     pub(super) mutant: Option<CleanupMutant>,
 }
 
@@ -201,7 +203,21 @@ impl Replica {
     pub(super) fn has_cleanup(&self) -> bool {
         self.cleanup_policy().cleanup != Cleanup::Keep
             || self.awaits_compaction(Offset(0))
-            || self.cleaner.leader_earliest > self.snapshot_start()
+            || self.lags_in_retention()
+    }
+
+    /// Returns whether this replica still has records that a leader has removed.
+    pub(super) fn lags_in_retention(&self) -> bool {
+        self.cleaner.leader_earliest > self.snapshot_start()
+    }
+
+    /// Makes each follower that fetches the next record also learn what retention has removed.
+    /// Returns `false` if this leader is still removing records.
+    pub(super) fn announce_retention(&mut self, now: Now) -> bool {
+        if self.raft.role() == Role::Leader {
+            self.decide_as_leader(now, &self.cleanup_policy());
+        }
+        !(self.cleaner.plans_retention && self.snapshots.is_making())
     }
 
     /// Returns the earliest offset for ListOffsets, which is `end` if retention has removed all
@@ -379,6 +395,7 @@ impl Replica {
             Cleanup::Keep | Cleanup::Delete => self.plan_catch_up(now, policy, committed),
         })?;
         self.cleaner.planned = Some((policy, plan.stop_switch()));
+        self.cleaner.plans_retention = policy.cleanup == Cleanup::Delete;
         Some(plan)
     }
 
@@ -568,7 +585,15 @@ impl Replica {
             retention_ms: -1,
             ..policy
         };
-        let plan = || self.new_plan(no_limits, end, now.wall_ms);
+        let told = self
+            .raft
+            .following()
+            .and_then(|leader| leader.leader_high_watermark);
+        let high_watermark = committed.max(told.unwrap_or_default());
+        let plan = || {
+            self.new_plan(no_limits, end, now.wall_ms)
+                .with_high_watermark(high_watermark)
+        };
         (end > self.snapshot_start()).then(|| plan().with_expired_end(end))
     }
 }

@@ -40,10 +40,11 @@ impl Replica {
         }
     }
 
-    /// Returns the key index if it is up to date with the log.
+    /// Returns the key index if it is up to date with the log, and has no key that an earlier
+    /// leader has removed.
     pub(super) fn current_keys(&self) -> Option<&KeyIndex> {
         let index = self.derived.keys.index.as_ref();
-        index.filter(|index| index.end() == self.raft.log_end_offset())
+        index.filter(|index| index.end() == self.raft.log_end_offset() && !self.lags_in_retention())
     }
 
     /// Looks up a key's latest state. The result's `end` is the high watermark if that state is

@@ -351,6 +351,7 @@ impl Replica {
                 );
                 self.snapshot_check.on_made(info);
                 self.adopt_snapshot(*whole);
+                self.apply_condition_settings();
                 self.snapshots.check_at = now.instant;
             }
             Err(SnapshotError::Read(error)) if self.was_removed(&error) => {}
