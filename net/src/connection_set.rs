@@ -375,13 +375,12 @@ impl ConnectionSet {
             match open.protocol.read_request(last) {
                 Ok(true) => {
                     let inbound = &mut last.inbound;
-                    if open.admission == Admission::Unidentified {
-                        if !inbound.is_from_command() {
-                            self.turn_away(index, Some(inbound));
-                            *last = LastRequest::default();
-                            continue;
-                        }
-                        open.admission = Admission::Command;
+                    if open.admission != Admission::WithinLimit
+                        && !open.may_exceed_limit(inbound, &self.limits.connections)
+                    {
+                        self.turn_away(index, Some(inbound));
+                        *last = LastRequest::default();
+                        continue;
                     }
                     open.frame_ns = 0;
                     let (login, version) = (open.protocol.login(), inbound.header.api_version);

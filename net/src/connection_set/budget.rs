@@ -48,7 +48,7 @@ impl ConnectionCount {
     }
 
     pub(super) fn is_overflow_crowded(&self) -> bool {
-        self.overflow.load(Ordering::Relaxed) >= OVERFLOW_MAX
+        self.overflow.load(Ordering::Relaxed) > OVERFLOW_MAX / 2
     }
 }
 

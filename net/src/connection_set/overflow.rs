@@ -4,8 +4,8 @@
 //! that applications cannot lock out the operator. Any other client is disconnected, and Quorate's
 //! own client is told why. The command's name grants no permission: it authenticates as usual.
 
-use super::ConnectionSet;
 use super::open::{Admission, Open};
+use super::{ConnectionCount, ConnectionSet};
 use crate::Inbound;
 use quorate_raft::Instant;
 use quorate_wire::apis::api_versions_response;
@@ -15,8 +15,7 @@ use quorate_wire::{ApiRequest, ListenerKind};
 /// The time in which a connection above the limit must send its first request.
 const UNIDENTIFIED_MS: u64 = 1_000;
 
-/// How long a command keeps its connection above the limit if no further one fits. Without this
-/// bound, long-running commands such as `quorate watch` could take every place.
+/// How long a command keeps its connection above the limit while most such places are taken.
 const COMMAND_MS: u64 = 10_000;
 
 const TOO_MANY: &str = "the node has too many connections. Close some clients, or raise \
@@ -33,14 +32,14 @@ impl ConnectionSet {
             .then_some(Admission::Unidentified)
     }
 
-    /// Closes a connection above the limit. `first` is its first request, if it has sent one.
+    /// Closes a connection above the limit. `request` is the one that it has just sent, if any.
     #[cold]
-    pub(super) fn turn_away(&mut self, index: u32, first: Option<&Inbound>) {
+    pub(super) fn turn_away(&mut self, index: u32, request: Option<&Inbound>) {
         let Some(open) = self.slots[index as usize].open.as_mut() else {
             return;
         };
-        if let Some(first) = first {
-            open.announce_close(first, TOO_MANY);
+        if let Some(request) = request {
+            open.announce_close(request, TOO_MANY);
             open.send_last_output();
         }
         self.stats.refused += 1;
@@ -68,6 +67,15 @@ impl ConnectionSet {
 }
 
 impl Open {
+    /// Returns whether a connection above the limit may stay for `inbound`. Readers such as
+    /// `quorate watch` never end, so they may not take the last places.
+    #[cold]
+    pub(super) fn may_exceed_limit(&mut self, inbound: &Inbound, count: &ConnectionCount) -> bool {
+        self.admission = Admission::Command;
+        let is_reader = matches!(inbound.request, ApiRequest::Fetch(_));
+        inbound.is_from_command() && !(is_reader && count.is_overflow_crowded())
+    }
+
     /// Tells Quorate's client why its connection will be closed, if `inbound` is its ApiVersions
     /// request. The response has no error, because older clients would not retry after one.
     #[cold]
