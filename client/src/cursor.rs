@@ -36,6 +36,8 @@ pub(crate) struct Cursor {
     /// The log start offset in the first response. Only `cleanup.policy=delete` advances the log
     /// start.
     earliest: Option<Offset>,
+    /// The history id of the log that the cursor has read from, or 0.
+    history: i64,
     fetcher: Fetcher,
 }
 
@@ -48,6 +50,7 @@ impl Cursor {
             undecoded: Bytes::new(),
             filtered_end: from,
             earliest: None,
+            history: 0,
             fetcher: Fetcher::default(),
         }
     }
@@ -93,6 +96,7 @@ impl Cursor {
         let Fetched {
             result,
             filtered_end,
+            history,
         } = match result {
             Err(KeyError::Failed(error)) if follows_keys && is_out_of_range(&error) => {
                 return Err(KeyError::ListAgain(self.position()));
@@ -104,6 +108,11 @@ impl Cursor {
         if follows_keys && *self.earliest.get_or_insert(result.log_start) < result.log_start {
             return Err(KeyError::ListAgain(self.position()));
         }
+        // For keys, the leader itself reports a restore that may have lost a change.
+        if !follows_keys && ![0, history].contains(&self.history) {
+            return Err(KeyError::Restored(self.position()));
+        }
+        self.history = history;
         (self.undecoded, self.filtered_end) = (result.records, filtered_end);
         Ok(())
     }

@@ -192,7 +192,12 @@ impl Discovery {
                 Err(error) => return Err(error),
             }
         }
-        Err(refusal.filter(|_| !has_response).unwrap_or(last))
+        let error = refusal.filter(|_| !has_response).unwrap_or(last);
+        let former = lock(&self.route).leader.take();
+        if let Some(leader) = former {
+            tracing::info!(%leader, %error, "cannot connect to the leader");
+        }
+        Err(error)
     }
 
     /// Adopts what `address` has reported. Fails if that node belongs to a different log.

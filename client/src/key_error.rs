@@ -32,6 +32,12 @@ pub enum KeyError {
     /// The leader has sent damaged records.
     #[error("the leader sent a damaged batch: {0}")]
     Damaged(#[from] BatchError),
+    /// The log was restored or recovered while a stream of records was at this offset.
+    #[error(
+        "the log was restored or recovered, so records that were read before offset {0} may be \
+         gone. Read the log again from its start"
+    )]
+    Restored(Offset),
 }
 
 impl KeyError {

@@ -11,6 +11,7 @@ mod driver;
 mod lane;
 mod queue;
 mod reads;
+mod window;
 mod writes;
 
 pub(crate) use append::Append;

@@ -55,6 +55,7 @@ pub(crate) struct Fetched {
     pub(crate) result: FetchResult,
     /// The offset up to which the server has filtered the records, or -1.
     pub(crate) filtered_end: Offset,
+    pub(crate) history: i64,
 }
 
 /// A connection to the leader.
@@ -186,7 +187,7 @@ impl Session {
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partition_responses.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;
-        // A refusal has the base offset -1, or a committed one if the producer was forgotten.
+        // A refusal has the base offset -1, or a committed one (`quorate_wire::hints`).
         self.committed = self.committed.max(partition.base_offset);
         self.check(api, partition.error_code, partition.error_message)?;
         Ok(ProduceAck {
@@ -238,7 +239,9 @@ impl Session {
         let topic = response.responses.into_iter().next();
         let partition = topic.and_then(|topic| topic.partitions.into_iter().next());
         let partition = partition.ok_or_else(|| self.incomplete(api))?;
-        self.check(api, partition.error_code, None)?;
+        let advice = (partition.error_code == ErrorCode::OFFSET_OUT_OF_RANGE)
+            .then(|| "retention has removed this offset, or the log has not reached it".to_owned());
+        self.check(api, partition.error_code, advice)?;
         self.committed = self.committed.max(partition.high_watermark);
         let result = FetchResult {
             records: partition.records.into_iter().next().unwrap_or_default(),
@@ -248,6 +251,7 @@ impl Session {
         Ok(Fetched {
             result,
             filtered_end: partition.next_offset,
+            history: self.history,
         })
     }
 

@@ -282,6 +282,10 @@ impl Transport {
     fn disconnected(&self, error: io::Error) -> ClientError {
         let error = match &self.hints.notice {
             Some(reason) => io::Error::new(io::ErrorKind::ConnectionRefused, reason.clone()),
+            None if self.protocol.peer_versions().is_none() => {
+                let advice = "The node may be stopping, or above quorate.connections.max";
+                io::Error::new(error.kind(), format!("{error}. {advice}"))
+            }
             None => error,
         };
         ClientError::Disconnected {

@@ -28,6 +28,17 @@ impl Client {
         self.pipelines.write(class, append, Instant::now()).await
     }
 
+    /// Appends like [`Self::append`], but a refusal keeps every later append of this client from
+    /// being stored. The log then has no gap in the caller's input.
+    #[doc(hidden)]
+    pub async fn append_or_stop(&self, batch: Bytes) -> Result<Offset, KeyError> {
+        let mut append = Append::new(batch)?;
+        append.stops_on_failure = true;
+        self.pipelines
+            .write(Class::Ordered, append, Instant::now())
+            .await
+    }
+
     /// Stores `writes` atomically at consecutive offsets, and returns the first offset. Concurrent
     /// calls can be stored in any order, and do not wait behind plain appends.
     ///

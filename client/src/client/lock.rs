@@ -1,9 +1,9 @@
 //! A distributed lock with heartbeats and fencing tokens, built on conditional writes.
 //!
 //! The key `NAME/lock` holds the owner's name, and its offset is the fencing token. The owner keeps
-//! rewriting `NAME/heartbeat`, whose value is its time to live (TTL) in milliseconds. A contender
-//! takes over after both keys have stayed unchanged for that TTL, on the condition that they are
-//! still unchanged.
+//! rewriting `NAME/heartbeat`, whose value is its time to live (TTL) in milliseconds and a random
+//! id of its claim. A contender takes over after both keys have stayed unchanged for that TTL, on
+//! the condition that they are still unchanged.
 //!
 //! A contender can see a heartbeat only after the owner has sent it. So the owner may rely on the
 //! lock for almost one TTL from the moment at which it sent its last acknowledged heartbeat. This
@@ -11,6 +11,7 @@
 
 use super::Client;
 use crate::entries::{Condition, Lookup, Write, batch_of};
+use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, Class};
 use crate::task::{Task, task_ended};
@@ -47,6 +48,7 @@ pub struct Lock {
     held_until: watch::Receiver<Instant>,
     /// The heartbeat task, or `None` after a release.
     heartbeats: Option<Task<()>>,
+    runtime: Handle,
 }
 
 /// The keys of one lock, with the settings of one contender.
@@ -55,6 +57,7 @@ struct LockKeys {
     client: Client,
     lock: Bytes,
     heartbeat: Bytes,
+    heartbeat_value: Bytes,
     owner: Bytes,
     ttl: Duration,
 }
@@ -76,7 +79,8 @@ impl Observation {
 
     fn owners_ttl(&self) -> Option<Duration> {
         let text = str::from_utf8(&self.heartbeat.entry.as_ref()?.value).ok()?;
-        Some(Duration::from_millis(text.parse().ok()?)).filter(|ttl| TTL_RANGE.contains(ttl))
+        Some(Duration::from_millis(text.split_once(' ')?.0.parse().ok()?))
+            .filter(|ttl| TTL_RANGE.contains(ttl))
     }
 }
 
@@ -101,17 +105,19 @@ impl Client {
                 "the TTL of a lock must be between 100 ms and one day",
             ));
         }
-        let keys = LockKeys {
-            client: self.clone(),
-            lock: [name.as_ref(), b"/lock"].concat().into(),
-            heartbeat: [name.as_ref(), b"/heartbeat"].concat().into(),
-            owner: Bytes::copy_from_slice(owner.as_ref()),
-            ttl,
-        };
         loop {
+            let id = u64::from_be_bytes(quorate_security::random());
+            let keys = LockKeys {
+                client: self.clone(),
+                lock: [name.as_ref(), b"/lock"].concat().into(),
+                heartbeat: [name.as_ref(), b"/heartbeat"].concat().into(),
+                heartbeat_value: format!("{} {id:016x}", ttl.as_millis()).into(),
+                owner: Bytes::copy_from_slice(owner.as_ref()),
+                ttl,
+            };
             let vacant = keys.wait_until_vacant().await?;
             // If this future is dropped, the task drops its result, which releases the lock.
-            let claim = tokio::spawn(keys.clone().claim(vacant));
+            let claim = tokio::spawn(keys.claim(vacant));
             match claim.await.map_err(|_| task_ended())? {
                 Ok(lock) => match timeout(self.connector.options().deadline, lock.regained()).await
                 {
@@ -119,7 +125,7 @@ impl Client {
                     Ok(false) => {}
                     Err(_) => return Err(TOO_SLOW),
                 },
-                // A claim that was stored without our knowledge expires like any other.
+                // A claim that is stored later without our knowledge expires like any other.
                 Err(KeyError::ConditionFailed(_) | KeyError::Unknown(_)) => {}
                 Err(error) => return Err(error),
             }
@@ -166,14 +172,32 @@ impl LockKeys {
             self.heartbeat().only_if(seen.heartbeat.unchanged()),
         ];
         let sent = Instant::now();
-        let token = self.write(&claim).await?;
+        let token = match self.write(&claim).await {
+            Err(unknown @ KeyError::Unknown(_)) => self.find_own_claim().await?.ok_or(unknown)?,
+            result => result?,
+        };
         let (renewals, held_until) = watch::channel(self.held_until(sent));
         Ok(Lock {
             keys: self.clone(),
             token,
             held_until,
+            runtime: Handle::current(),
             heartbeats: Some(Task::spawn(self.keep(token, sent, renewals))),
         })
+    }
+
+    /// Returns the token of this contender's claim, if the lock has that claim and no heartbeat
+    /// since.
+    async fn find_own_claim(&self) -> Result<Option<Offset>, KeyError> {
+        let seen = self.observe().await?;
+        let own = seen
+            .lock
+            .entry
+            .zip(seen.heartbeat.entry)
+            .filter(|(lock, heartbeat)| {
+                heartbeat.value == self.heartbeat_value && heartbeat.offset == lock.offset + 1
+            });
+        Ok(own.map(|(lock, _)| lock.offset))
     }
 
     /// Sends heartbeats until the quorum refuses one.
@@ -186,6 +210,7 @@ impl LockKeys {
                 Ok(_) => _ = held_until.send(self.held_until(sent)),
                 Err(KeyError::Unknown(_)) => {}
                 Err(error) if error.is_retriable() => {}
+                Err(KeyError::Failed(error)) if matches!(*error, ClientError::Runtime(_)) => return,
                 Err(error) => return tracing::info!(key = ?self.lock, %error, "lost a lock"),
             }
         }
@@ -209,7 +234,7 @@ impl LockKeys {
     }
 
     fn heartbeat(&self) -> Write {
-        Write::put(&self.heartbeat, self.ttl.as_millis().to_string())
+        Write::put(&self.heartbeat, &self.heartbeat_value)
     }
 
     fn fence(&self, token: Offset) -> Condition {
@@ -284,10 +309,8 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        if self.heartbeats.is_some()
-            && !self.is_gone()
-            && let Ok(runtime) = Handle::try_current()
-        {
+        if self.heartbeats.is_some() && !self.is_gone() {
+            let runtime = Handle::try_current().unwrap_or_else(|_| self.runtime.clone());
             let (keys, token) = (self.keys.clone(), self.token);
             runtime.spawn(async move { keys.release(token).await });
         }

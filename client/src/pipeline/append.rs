@@ -29,6 +29,8 @@ pub(crate) struct Append {
     pub(super) count: i32,
     pub(super) form: Form,
     pub(crate) has_conditions: bool,
+    /// Whether a failure of this append keeps all later ones from being sent.
+    pub(crate) stops_on_failure: bool,
     /// The memory reserved for the batch, if the client has encoded it.
     pub(crate) reserved: Option<OwnedSemaphorePermit>,
 }
@@ -61,6 +63,7 @@ impl Append {
             count,
             form,
             has_conditions,
+            stops_on_failure: false,
             reserved: None,
         })
     }

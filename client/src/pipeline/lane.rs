@@ -6,6 +6,8 @@
 //! a failed condition, or `Unknown`. The calls of any other batch can simply return to the queue,
 //! which is also how a refused merged batch is split.
 //!
+//! A refusal that the leader has recorded in the log covers every attempt, and so ends the doubt.
+//!
 //! The lane for plain appends is ordered. Its batches have consecutive sequence numbers of one
 //! producer, so the leader cannot store one without those before it. If a batch ends without being
 //! stored, that sequence is broken. The lane then starts a new producer epoch, which fences any
@@ -16,6 +18,7 @@
 
 use super::append::{Append, Form, KEYED_BYTES_MAX, KEYLESS_BYTES_MAX};
 use super::queue::{Call, Queue};
+use super::window::Window;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::producer::{BATCHES_KEPT, Producer};
@@ -31,10 +34,6 @@ use tokio::time::Instant;
 
 /// Maximum number of batches in flight in a lane that is not ordered.
 const UNORDERED_BATCHES_MAX: usize = 256;
-
-/// The bytes in flight at which a lane sends no further batch. This bounds the client's memory, and
-/// the data that a write of another class waits behind.
-const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 /// The kinds of writes. Each has its own queue and limits, so that it can overtake the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,6 +61,7 @@ struct Batch {
     producer: Option<Producer>,
     /// An offset that was committed before the first attempt.
     floor: Offset,
+    sent_at: Instant,
     is_merged: bool,
     is_in_doubt: bool,
 }
@@ -82,13 +82,15 @@ pub(super) struct Lane {
     is_ordered: bool,
     /// The batches that wait for a response on the current connection.
     sent: VecDeque<Batch>,
-    sent_bytes: usize,
+    window: Window,
     /// The batches whose last attempt has not decided their result. They precede those in `sent`.
     undecided: VecDeque<Batch>,
     /// The refusal because of which the lane waits for its remaining responses.
     setback: Option<Arc<ClientError>>,
     /// Whether that refusal has broken the sequence of an ordered lane.
     is_broken: bool,
+    /// Whether the log has recorded that refusal, which rules out the rest of the sequence.
+    is_rest_unstored: bool,
     /// Whether no new batch may follow those in `sent`.
     is_draining: bool,
     /// The end of the backoff after the leader was busy.
@@ -109,10 +111,11 @@ impl Lane {
             queue,
             is_ordered: class == Class::Ordered,
             sent: VecDeque::new(),
-            sent_bytes: 0,
+            window: Window::new(),
             undecided: VecDeque::new(),
             setback: None,
             is_broken: false,
+            is_rest_unstored: false,
             is_draining: false,
             resume_at: None,
             sequence: Producer::new(),
@@ -145,12 +148,13 @@ impl Lane {
             self.settle();
             // The sequence numbers after the retried batches may have been given up.
             self.is_draining = self.is_ordered && !self.undecided.is_empty();
-            for batch in take(&mut self.undecided) {
+            for mut batch in take(&mut self.undecided) {
+                batch.sent_at = now;
                 self.transmit(session, batch.retry_bytes(session), batch);
             }
         }
         while self.has_capacity()
-            && let Some(batch) = self.next_batch(session)
+            && let Some(batch) = self.next_batch(session, now)
         {
             self.transmit(session, batch.bytes.clone(), batch);
         }
@@ -162,13 +166,13 @@ impl Lane {
             true => BATCHES_KEPT,
             false => UNORDERED_BATCHES_MAX,
         };
-        !self.is_draining && self.sent.len() < batches_max && self.sent_bytes < IN_FLIGHT_BYTES_MAX
+        !self.is_draining && self.sent.len() < batches_max && self.window.is_open()
     }
 
     fn transmit(&mut self, session: &mut Session, bytes: Bytes, batch: Batch) {
         match session.queue_append(bytes) {
             Ok(()) => {
-                self.sent_bytes += batch.bytes.len();
+                self.window.on_sent(batch.bytes.len());
                 self.sent.push_back(batch);
             }
             Err(error) => {
@@ -180,7 +184,8 @@ impl Lane {
 
     /// Takes the first waiting call, and the following ones that may share its batch.
     fn take_calls(&self, may_merge: bool) -> Vec<WriteCall> {
-        let (mut size, mut limit, mut is_first) = (BATCH_HEADER_BYTES, self.merged_bytes_max, true);
+        let mut limit = self.merged_bytes_max.min(self.window.batch_bytes());
+        let (mut size, mut is_first) = (BATCH_HEADER_BYTES, true);
         self.queue.take_while(|call| {
             let Append { batch, form, .. } = &call.request;
             size += batch.len() - BATCH_HEADER_BYTES;
@@ -194,7 +199,7 @@ impl Lane {
         })
     }
 
-    fn next_batch(&mut self, session: &Session) -> Option<Batch> {
+    fn next_batch(&mut self, session: &Session, now: Instant) -> Option<Batch> {
         let calls = self.take_calls(session.transport.hints().may_merge);
         let first = &calls.first()?.request;
         let count = calls.iter().map(|call| call.request.count).sum();
@@ -224,6 +229,7 @@ impl Lane {
             bytes,
             producer,
             floor,
+            sent_at: now,
             is_merged,
             is_in_doubt: false,
         })
@@ -244,17 +250,27 @@ impl Lane {
     }
 
     /// Handles the leader's verdict on the oldest sent batch. An error means that this attempt has
-    /// stored nothing. Returns the number of calls in the batch.
-    pub(super) fn on_response(&mut self, result: Result<Offset, ClientError>) -> usize {
-        let batch = self.sent.pop_front().expect("each response has its batch");
-        self.sent_bytes -= batch.bytes.len();
+    /// stored nothing. If the refusal `is_logged`, no other attempt has or will either. Returns the
+    /// number of calls in the batch.
+    pub(super) fn on_response(
+        &mut self,
+        result: Result<Offset, ClientError>,
+        is_logged: bool,
+    ) -> usize {
+        let mut batch = self.sent.pop_front().expect("each response has its batch");
+        let now = Instant::now();
+        self.window
+            .on_response(batch.bytes.len(), now - batch.sent_at);
+        // A batch cannot be stored without the one before it in its sequence.
+        batch.is_in_doubt &= !is_logged && !self.is_rest_unstored;
+        self.is_rest_unstored |= is_logged && self.is_ordered;
         let calls = batch.parts.len();
         match result {
             Ok(base) => self.on_stored(batch, base),
             Err(error) => self.on_refused(batch, Arc::new(error)),
         }
         if self.undecided.is_empty() {
-            self.progressed_at = Instant::now();
+            self.progressed_at = now;
         }
         self.settle();
         calls
@@ -326,7 +342,7 @@ impl Lane {
             batch.is_in_doubt = true;
             self.undecided.push_back(batch);
         }
-        self.sent_bytes = 0;
+        self.window = Window::new();
         self.settle();
     }
 
@@ -335,6 +351,7 @@ impl Lane {
         if !self.sent.is_empty() {
             return;
         }
+        self.is_rest_unstored = false;
         let broken_by = self.setback.take().filter(|_| take(&mut self.is_broken));
         for batch in take(&mut self.undecided).into_iter().rev() {
             // A retry needs the batches before it in its sequence.
@@ -377,6 +394,9 @@ impl Lane {
             false => KeyError::Failed(Arc::clone(error)),
         };
         for (_, call) in self.retire(batch) {
+            if call.request.stops_on_failure {
+                self.queue.close();
+            }
             call.finish(Err(error.clone()));
         }
     }

@@ -123,9 +123,10 @@ impl<R, T> Queue<R, T> {
     /// Returns calls to their former places, unless they were cancelled meanwhile.
     pub(super) fn put_back(&self, calls: impl IntoIterator<Item = Call<R, T>>) {
         let wanted = calls.into_iter().filter(|call| !call.is_cancelled());
-        lock(&self.state)
-            .calls
-            .extend(wanted.map(|call| (call.ticket, call)));
+        let mut state = lock(&self.state);
+        if !state.is_closed {
+            state.calls.extend(wanted.map(|call| (call.ticket, call)));
+        }
     }
 
     /// Fails the calls that began at or before `cutoff`.
@@ -147,7 +148,7 @@ impl<R, T> Queue<R, T> {
             .map(|call| call.began)
     }
 
-    /// Ends all present and future calls, because the background task is gone.
+    /// Ends all present and future calls, because they will never be sent.
     pub(super) fn close(&self) {
         let mut state = lock(&self.state);
         state.is_closed = true;

@@ -8,6 +8,7 @@ use crate::error::ClientError;
 use crate::session::Session;
 use quorate_raft::Offset;
 use quorate_wire::ApiResponse;
+use quorate_wire::hints::is_logged_refusal;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::{io, iter};
@@ -75,6 +76,7 @@ impl Workload for Writes {
         let ApiResponse::Produce(response) = response else {
             unreachable!("a response has the API of its request");
         };
+        let is_logged = session.checks_floors() && is_logged_refusal(&response);
         let verdict = match session.produce_ack(response) {
             Err(error) if !error.is_verdict() => return Err(error),
             verdict => verdict.map(|ack| ack.base_offset),
@@ -84,7 +86,7 @@ impl Workload for Writes {
             .senders
             .pop_front()
             .expect("each response has its request");
-        Ok(self.lanes[lane].on_response(verdict))
+        Ok(self.lanes[lane].on_response(verdict, is_logged))
     }
 
     fn on_disconnect(&mut self) {

@@ -465,7 +465,8 @@ keys! {
     PRODUCER_IDS_MAX = "producer.ids.max", count(16, 16_777_216), Value("65536"),
         "The number of idempotent producers that the node remembers, at about 200 bytes each. \
          Above it, the node forgets the producer that wrote least recently. A batch that this \
-         producer retries is then appended twice. A snapshot holds only the 65,536 producers that \
+         producer retries is then appended twice, unless it comes from the Rust client. \
+         A snapshot holds only the 65,536 producers that \
          wrote last, so a node that starts from one forgets the others. Commits wait while the \
          node copies the producers for a recovery point, so millions of them cause pauses. Set \
          the same value on all nodes.";

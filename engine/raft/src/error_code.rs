@@ -115,6 +115,8 @@ error_codes! {
     KAFKA_STORAGE_ERROR = 56,
     /// SASL authentication failed.
     SASL_AUTHENTICATION_FAILED = 58,
+    /// The leader no longer has the state of this producer.
+    UNKNOWN_PRODUCER_ID = 59,
     /// A voter reassignment is already in progress.
     REASSIGNMENT_IN_PROGRESS = 60,
     /// The consumer group has members.

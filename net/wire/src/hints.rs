@@ -1,9 +1,11 @@
-//! What a node tells Quorate's own client in its ApiVersions response.
+//! What a node tells Quorate's own client beyond Kafka's protocol.
 //!
-//! The hints travel as names in the tagged field `supported_features`, where a value follows an
-//! `@`. Older clients ignore such names, and Kafka's clients do not receive them.
+//! The hints for a connection travel as names in ApiVersions' tagged field `supported_features`,
+//! where a value follows an `@`. Older clients ignore such names, and Kafka's clients do not
+//! receive them.
 
 use crate::api_versions::{ApiVersionsRequest, ApiVersionsResponse, SupportedFeature};
+use crate::produce::ProduceResponse;
 use quorate_raft::{ErrorCode, Offset};
 
 /// The name under which Quorate's client introduces itself (KIP-511).
@@ -12,7 +14,21 @@ pub const SOFTWARE_NAME: &str = "quorate";
 /// Kafka's UNKNOWN_PRODUCER_ID. For a batch with a floor (`quorate_format::set_floor`), it means
 /// that the leader has not appended the batch, and cannot tell whether the log already has it. The
 /// response's base offset is then a committed offset.
-pub const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
+pub const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode::UNKNOWN_PRODUCER_ID;
+
+/// Returns whether a batch with a floor was refused for good, so that no attempt has stored it or
+/// will. The response's base offset is then that of the committed record of the refusal.
+#[must_use]
+pub fn is_logged_refusal(response: &ProduceResponse) -> bool {
+    let mut partitions = response
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partition_responses);
+    partitions.any(|partition| {
+        !matches!(partition.error_code, ErrorCode::NONE | UNKNOWN_PRODUCER_ID)
+            && partition.base_offset >= Offset(0)
+    })
+}
 
 const MERGE: &str = "quorate.merge";
 const COMMITTED: &str = "quorate.committed@";

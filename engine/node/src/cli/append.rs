@@ -9,7 +9,6 @@ use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::error::Failure;
 use super::output::Output;
 use bytes::Bytes;
-use futures_util::FutureExt;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use quorate_client::{Client, KeyError};
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
@@ -83,19 +82,23 @@ impl Appender<'_> {
         let (now_ms, sent) = (unix_ms(), now());
         // The futures are first polled in this order, which is the order of their records.
         let mut appends = FuturesOrdered::new();
+        let mut encoded = Ok(());
         for (line, number) in lines.iter().zip(first..) {
-            let batch = batch(self.key, std::slice::from_ref(line), now_ms, number)?;
-            appends.push_back(
-                self.client
-                    .append(batch)
-                    .map(move |result| (number, result)),
-            );
+            match batch(self.key, std::slice::from_ref(line), now_ms, number) {
+                Ok(batch) => appends.push_back(self.client.append_or_stop(batch)),
+                // The lines before this one are still appended.
+                Err(error) => {
+                    encoded = Err(error.into());
+                    break;
+                }
+            }
         }
-        while let Some((number, result)) = appends.next().await {
-            let offset = result.map_err(|error| failure(&error, number, !appends.is_empty()))?;
+        let mut results = appends.enumerate();
+        while let Some((index, result)) = results.next().await {
+            let offset = result.map_err(|error| failure(&error, first + index))?;
             print_offset(&mut self.out, offset, sent.elapsed());
         }
-        Ok(())
+        encoded
     }
 
     /// Commits all lines as one batch.
@@ -116,7 +119,7 @@ impl Appender<'_> {
             .client
             .append(batch)
             .await
-            .map_err(|error| failure(&error, 1, false))?;
+            .map_err(|error| failure(&error, 1))?;
         let elapsed = sent.elapsed();
         for index in 0..all.len() {
             print_offset(&mut self.out, base + index as i64, elapsed);
@@ -125,12 +128,11 @@ impl Appender<'_> {
     }
 }
 
-/// Explains why the command stops at line `number`. `has_more` says whether later lines are under
-/// way.
-fn failure(error: &KeyError, number: usize, has_more: bool) -> Failure {
+/// Explains why the command stops at line `number`.
+fn failure(error: &KeyError, number: usize) -> Failure {
     let (cause, is_unknown) = match error {
         KeyError::Unknown(cause) => (cause.to_string(), true),
-        other => (other.to_string(), has_more),
+        other => (other.to_string(), other.is_retriable()),
     };
     let outcome = match is_unknown {
         true => "Lines without a printed offset may be committed or not",

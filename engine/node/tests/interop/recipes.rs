@@ -149,7 +149,11 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
     tokio::time::timeout(WAIT_LIMIT, heartbeats.next()).await??;
     for record in read_all(&voter.bootstrap()) {
         // A heartbeat of the Rust client's lock holds the TTL instead of the owner's name.
-        if record.value.as_deref() == Some(b"2000") {
+        if record
+            .value
+            .as_ref()
+            .is_some_and(|value| value.starts_with(b"2000 "))
+        {
             continue;
         }
         let is_of_second = record.value.as_deref() == Some(&lock.value[..]);

@@ -180,6 +180,45 @@ async fn retry_of_a_forgotten_producer_is_unknown_and_not_stored_again() -> Test
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn refusal_of_a_retried_batch_fails_only_its_caller() -> TestResult {
+    let (voter, network) = relayed(voter().configure()?)?;
+    let client = client_of(&voter).await?;
+    let first = client.put("first", "").await?;
+    lose_responses(&network, 1);
+    let appends = tokio::spawn(async move {
+        let append = |number: u8| {
+            let mut builder = BatchBuilder::produced();
+            let name = if number == 3 {
+                "quorate.if-absent"
+            } else {
+                "name"
+            };
+            builder.push(NewRecord {
+                headers: &[(name, None)],
+                ..NewRecord::value(0, &[0; 2000])
+            });
+            client.append(builder.build().into())
+        };
+        join_all((0..25).map(append)).await
+    });
+    wait_for("the first attempt", || {
+        (voter.try_leader()?.high_watermark > first + 1).then_some(())
+    });
+    network.break_connections(1);
+    network.heal();
+    let mut results = appends.await?;
+    assert!(matches!(results.remove(3), Err(KeyError::Failed(_))));
+    assert!(
+        results
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()?
+            .is_sorted()
+    );
+    assert_eq!(read_all(&voter.bootstrap()).len(), 25);
+    Ok(())
+}
+
 #[tokio::test]
 async fn backlog_that_outlasts_the_deadline_is_committed() -> TestResult {
     let (voter, network) = relayed(voter().alone().configure()?)?;
@@ -471,5 +510,22 @@ fn append_command_keeps_the_order_of_its_lines_across_a_failover() -> TestResult
             .filter_map(|record| record.value)
             .eq(lines.iter().map(String::as_bytes))
     );
+    Ok(())
+}
+
+#[test]
+fn append_command_stores_exactly_the_lines_before_one_that_is_refused() -> TestResult {
+    // The node refuses the first size, and the command itself refuses the second.
+    for bytes in [100_000, 9 << 20] {
+        let voter = voter().setting("quorate.frame.max.bytes=65536").start()?;
+        let (good, file) = ("good\n".repeat(3000), voter.directory().join("input"));
+        std::fs::write(&file, format!("{good}{}\n{good}", "x".repeat(bytes)))?;
+        let output = voter
+            .client(&["append"])
+            .stdin(std::fs::File::open(file)?)
+            .output()?;
+        assert!(String::from_utf8(output.stderr)?.contains("line 3001"));
+        assert_eq!(read_all(&voter.bootstrap()).len(), 3000);
+    }
     Ok(())
 }

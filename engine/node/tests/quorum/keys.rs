@@ -9,6 +9,7 @@ use crate::common::{
     fixed_voters, quorate, read_all, run, s, scratch_dir, voter, voters, wait_for,
 };
 use crate::quorum::restoring::{SMALL, compact_past, log_start, restore, save, set_compact};
+use crate::quorum::transfer::ensure_leader;
 use quorate_client::{
     Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write, batch,
 };
@@ -294,6 +295,8 @@ async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> Tes
     };
     let client = client_with(&voter, options).await?;
     let first = client.put("first", "").await?;
+    let mut records = client.records(first).await?;
+    records.next().await.expect("a record")?;
     let dir = scratch_dir();
     save(&voter, &dir.path().join("backup"));
     lose_responses(&network, 1);
@@ -307,6 +310,10 @@ async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> Tes
         matches!(&result, Err(KeyError::Unknown(why)) if why.to_string().contains("restored")),
         "{result:?}"
     );
+    assert!(matches!(
+        records.next().await,
+        Some(Err(KeyError::Restored(_)))
+    ));
     Ok(())
 }
 
@@ -338,5 +345,38 @@ async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResu
     let offset = client.put("app/newer", "3").await?;
     let mut fresh = client.watch("app/", Some(listing.end)).await?;
     assert_eq!(fresh.next().await?[0].offset, offset);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_later_leader_knows_that_retention_has_removed_a_key() -> TestResult {
+    let voters = voters(3).setting(SMALL).start()?;
+    let client = client_of(&voters).await?;
+    let offset = client.put("app/old", "1").await?;
+    for _ in 0..10 {
+        client.put("filler", vec![0; 40_000]).await?;
+    }
+    let end = client.list("app/").await?.end;
+    let by_size = [
+        "conditions=off",
+        "cleanup.policy=delete",
+        "retention.bytes=150000",
+    ];
+    set_policy(&voters, &by_size).expect_success();
+    let leader = voters.leader()?.leader_id;
+    wait_for("the removal", || {
+        log_start(&voters, leader).filter(|start| *start > offset.0)
+    });
+    set_policy(&voters, &["cleanup.policy=keep", "conditions=on"]).expect_success();
+    for id in voters.others(leader) {
+        ensure_leader(&voters, id);
+        assert_eq!(offset_of(&client, "app/old").await?, None);
+        client.put("app/new", "2").await?;
+        let changes = client.watch("app/", Some(end)).await?.next().await;
+        assert!(
+            matches!(changes, Err(KeyError::ListAgain(_))),
+            "{changes:?}"
+        );
+    }
     Ok(())
 }

@@ -142,7 +142,13 @@ impl Commits {
                     }
                 }
                 batches.push(numbered);
-                partitions.push(partition_response(cx.replica, partition.index, taken));
+                let has_floor = numbered.is_some_and(|batch| batch.floor.is_some());
+                partitions.push(partition_response(
+                    cx.replica,
+                    partition.index,
+                    taken,
+                    has_floor,
+                ));
             }
             response.responses.push(ProduceTopicResponse {
                 name: topic.name.clone(),
@@ -323,6 +329,7 @@ fn hold_back(partition: &mut ProducePartitionResponse) {
     let message = "an earlier batch of this producer has no result yet. Send both again";
     partition.error_code = ErrorCode::NOT_ENOUGH_REPLICAS;
     partition.error_message = Some(message.to_owned());
+    partition.base_offset = Offset(-1);
     partition.record_errors.clear();
 }
 
@@ -330,6 +337,7 @@ fn partition_response(
     replica: &Replica,
     index: i32,
     taken: Result<Produced, Refusal>,
+    has_floor: bool,
 ) -> ProducePartitionResponse {
     let mut response = ProducePartitionResponse {
         index,
@@ -348,8 +356,11 @@ fn partition_response(
             response.log_start_offset = replica.raft().log_start_offset();
         }
         Err(refusal) => {
+            // `quorate_wire::hints` explains what these offsets tell Quorate's client.
             if refusal.error_code == UNKNOWN_PRODUCER_ID {
                 response.base_offset = replica.raft().committed_offset().unwrap_or_default();
+            } else if let Some(offset) = refusal.logged_at.filter(|_| has_floor) {
+                response.base_offset = offset;
             }
             response.error_code = refusal.error_code;
             response.error_message = refusal.message;

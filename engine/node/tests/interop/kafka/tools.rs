@@ -189,7 +189,7 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
     let kafka = Toolchain::Kafka.prepare();
     let small = "internal.metadata.log.segment.bytes=65536";
     let mut voter = voter().setting(small).start()?;
-    let lines: String = (0..3_000)
+    let lines: String = (0..6_000)
         .map(|number| format!("line {number:060}\n"))
         .collect();
     voter.append(&lines)?;

@@ -1,0 +1,86 @@
+//! Adapts the bytes that a lane has in flight to the speed of its connection.
+//!
+//! A write cannot overtake bytes that are already on their way. On a slow link, a fixed limit would
+//! therefore make a heartbeat wait for seconds. So the limit doubles in each round trip while
+//! responses are prompt, and halves while they show that batches are queueing up.
+
+use std::time::Duration;
+
+const BYTES_MIN: usize = 64 << 10;
+
+/// The highest limit, which bounds the client's memory.
+const BYTES_MAX: usize = 4 << 20;
+
+/// The time that a response may take beyond twice the fastest one.
+const QUEUEING_MAX: Duration = Duration::from_millis(100);
+
+pub(super) struct Window {
+    in_flight: usize,
+    limit: usize,
+    fastest: Duration,
+}
+
+impl Window {
+    pub(super) fn new() -> Self {
+        Self {
+            in_flight: 0,
+            limit: BYTES_MIN,
+            fastest: Duration::MAX,
+        }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.in_flight < self.limit
+    }
+
+    /// Returns the size limit for a merged batch at which a few of them fill the window.
+    pub(super) fn batch_bytes(&self) -> usize {
+        self.limit / 4
+    }
+
+    pub(super) fn on_sent(&mut self, bytes: usize) {
+        self.in_flight += bytes;
+    }
+
+    pub(super) fn on_response(&mut self, bytes: usize, latency: Duration) {
+        self.fastest = self.fastest.min(latency);
+        if latency > 2 * self.fastest + QUEUEING_MAX {
+            self.limit = self.limit.saturating_sub(bytes / 2).max(BYTES_MIN);
+        } else if self.in_flight >= self.limit / 4 {
+            // A light load says nothing about the speed of the link.
+            self.limit = (self.limit + bytes).min(BYTES_MAX);
+        }
+        self.in_flight -= bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::VecDeque;
+
+    /// Returns the most bytes in flight when a backlog is sent over a link with 10 ms of latency.
+    fn peak_bytes(bytes_per_s: f64) -> usize {
+        let (mut window, mut sent) = (Window::new(), VecDeque::new());
+        let (mut now, mut link_free_at, mut peak) = (0.0, 0.0_f64, 0);
+        for _ in 0..10_000 {
+            while window.is_open() {
+                link_free_at = link_free_at.max(now) + 10_000.0 / bytes_per_s;
+                sent.push_back((now, link_free_at + 0.01));
+                window.on_sent(10_000);
+            }
+            peak = peak.max(window.in_flight);
+            let (sent_at, answered_at) = sent.pop_front().unwrap();
+            now = answered_at;
+            window.on_response(10_000, Duration::from_secs_f64(now - sent_at));
+        }
+        peak
+    }
+
+    #[test]
+    fn slow_link_queues_less_than_half_a_second_and_a_fast_one_gets_the_whole_window() {
+        assert!(peak_bytes(250_000.0) < 125_000);
+        assert!(peak_bytes(1_250_000.0) < 625_000);
+        assert!(peak_bytes(1e9) >= BYTES_MAX);
+    }
+}
