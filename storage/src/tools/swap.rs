@@ -1,4 +1,4 @@
-//! Replaces all files of a log's folder, and keeps the old ones in a folder inside it. The log's
+//! Replaces the files of a log's folder, and keeps the old ones in a folder inside it. The log's
 //! folder itself stays, because a disk may be mounted there.
 //!
 //! `partition.metadata` leaves first and arrives last. No release starts without it, so no node
@@ -17,6 +17,11 @@ use std::path::{Path, PathBuf};
 const NEW: &str = "recover-new";
 /// The directory that collects the old log's files while `quorate recover` replaces them.
 const OLD: &str = "recover-old";
+
+/// The file that records which access control the records need. It stays in place during a swap,
+/// because the new log has the same records.
+#[doc(hidden)]
+pub const ENFORCED_NAME: &str = "quorate-enforced";
 
 fn has_log(dir: &Path) -> bool {
     dir.join(PARTITION_METADATA_NAME).exists()
@@ -87,7 +92,9 @@ pub fn finish_swap(dir: &Path) -> Result<(), StorageError> {
         // It holds only zeros, and the next start needs its room.
         let spare = dir.join(SPARE_NAME);
         found(FileDisk.remove(&spare)).during(Operation::Remove, &spare)?;
-        move_files(dir, &old, &files(dir)?)?;
+        let mut names = files(dir)?;
+        names.retain(|name| name != ENFORCED_NAME);
+        move_files(dir, &old, &names)?;
         let kept = dir.join(next_kept_name(dir));
         fs::rename(&old, &kept).during(Operation::Rename, &old)?;
         sync(dir)?;
@@ -143,6 +150,7 @@ mod tests {
             let scratch = tempfile::tempdir().unwrap();
             let dir = scratch.path();
             fill(dir, "old");
+            fs::write(dir.join(ENFORCED_NAME), "").unwrap();
             fill(&prepare_swap(dir).unwrap(), "new");
             for (from, to) in &renames[..count] {
                 fs::rename(dir.join(from), dir.join(to)).unwrap();
@@ -156,6 +164,7 @@ mod tests {
                 swap(dir).unwrap();
             }
             assert_eq!(contents(dir), ["new"; 3], "{count}");
+            assert!(dir.join(ENFORCED_NAME).exists(), "{count}");
             assert_eq!(contents(&dir.join("before-recover-1")), ["old"; 3]);
         }
     }

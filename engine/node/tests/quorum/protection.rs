@@ -317,9 +317,31 @@ fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> Te
         &["has enforced client certificates"],
     );
     let any_peer = "listener.name.controller.ssl.client.auth=none";
+    let authorizer = AUTHORIZER.trim();
+    let openings = [
+        &[any_peer][..],
+        &["quorate.plaintext.peers=true"],
+        &[any_peer, authorizer, "allow.everyone.if.no.acl.found=true"],
+        &[
+            any_peer,
+            authorizer,
+            "super.users=User:ANONYMOUS;User:CN=n1",
+        ],
+    ];
+    for settings in openings {
+        let mut flags = vec!["--config", &config];
+        flags.extend(settings.iter().flat_map(|setting| ["--set", setting]));
+        assert_refused(
+            &nodes.refused(1, &flags),
+            &["has enforced authentication of nodes"],
+        );
+    }
+
+    // The copy in the log's folder replaces a damaged record, so no authorizer is demanded.
+    fs::write(nodes.dir(1).join("quorate-enforced"), "")?;
     assert_refused(
-        &nodes.refused(1, &["--config", &config, "--set", any_peer]),
-        &["has enforced authentication of nodes"],
+        &nodes.refused(1, &[]),
+        &["has enforced client certificates"],
     );
     for flags in [&["--set", OVERRIDE][..], &[]] {
         nodes.start_with(1, flags);

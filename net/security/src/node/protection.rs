@@ -9,6 +9,7 @@
 //! enforces. The log's folder has a copy, because that folder can be restored on its own. Older
 //! releases ignore the file.
 
+use super::principal::ANONYMOUS;
 use super::rewrite::replace;
 use super::unswitched::missing::{FileSet, HAS_AUTHORIZER};
 use crate::SecurityError;
@@ -19,7 +20,7 @@ use quorate_wire::ListenerKind;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-pub(super) const ENFORCED_NAME: &str = "quorate-enforced";
+pub(super) use quorate_storage::ENFORCED_NAME;
 
 // Nodes report these flags in `security_files`, and backups store them.
 const RULES: u8 = HAS_AUTHORIZER.cast_unsigned();
@@ -39,7 +40,7 @@ pub(super) struct Protection {
     pub client_users: bool,
     /// A client listener requires a login or a certificate.
     pub client_authentication: bool,
-    /// A controller listener requires a login or a certificate.
+    /// Every controller listener requires a login or a certificate.
     pub peer_authentication: bool,
     /// Every client listener requires a login or a certificate, and there is at least one.
     pub all_clients: bool,
@@ -49,16 +50,17 @@ impl Protection {
     /// Returns the protection that `settings` turn on.
     pub(super) fn configured(settings: &NodeSettings) -> Self {
         let has_authentication =
-            |kind| listeners(settings, kind).any(|listener| settings.authenticates(listener));
+            |kind| listeners(settings, kind).any(|listener| !admits_anyone(settings, listener));
         Self {
             rules: settings.rules_file.is_some(),
             users: settings.has_login(),
             client_users: listeners(settings, ListenerKind::Client)
                 .any(|listener| listener.protocol.has_login()),
             client_authentication: has_authentication(ListenerKind::Client),
-            peer_authentication: has_authentication(ListenerKind::Controller),
+            peer_authentication: has_authentication(ListenerKind::Controller)
+                && open_listener(settings, ListenerKind::Controller).is_none(),
             all_clients: has_authentication(ListenerKind::Client)
-                && open_client_listener(settings).is_none(),
+                && open_listener(settings, ListenerKind::Client).is_none(),
         }
     }
 
@@ -106,10 +108,15 @@ impl Protection {
         }
     }
 
-    /// Returns the protection that the data directory has had.
+    /// Returns the protection that the data directory has had. If only one copy of the record is
+    /// whole, that copy decides.
     pub(super) fn recorded(settings: &NodeSettings, dir: &Path) -> Self {
-        let records = record_dirs(settings, dir).map(|dir| Self::read(&dir));
-        records.into_iter().fold(Self::default(), Self::or)
+        let [data, log] = record_dirs(settings, dir);
+        match (has_whole_record(&data), has_whole_record(&log)) {
+            (true, false) => Self::read(&data),
+            (false, true) if data.join(ENFORCED_NAME).exists() => Self::read(&log),
+            _ => Self::read(&data).or(Self::read(&log)),
+        }
     }
 
     /// Reads the record in one directory. An unreadable record demands all.
@@ -193,13 +200,13 @@ impl Protection {
         let opens_to_clients = self.client_authentication
             && !configured.client_authentication
             && listeners(settings, ListenerKind::Client).next().is_some();
-        // Without an authorizer, any peer can read the log and add a user for itself.
+        // A peer that no authorizer denies can read the log and add a user for itself.
         let opens_to_peers = self.peer_authentication
             && !configured.peer_authentication
             && configured.client_authentication
-            && !configured.rules;
-        let opened =
-            open_client_listener(settings).filter(|_| self.all_clients && !configured.rules);
+            && trusts_anonymous(settings);
+        let opened = open_listener(settings, ListenerKind::Client)
+            .filter(|_| self.all_clients && trusts_anonymous(settings));
         let fault = if self.rules && !configured.rules {
             "access rules, but authorizer.class.name is not set"
         } else if lacks_logins && !all_listeners_authenticate(settings) {
@@ -209,7 +216,8 @@ impl Protection {
         } else if let Some(ListenerSettings { name, .. }) = opened {
             &format!("authentication of all clients, but the listener {name} admits anyone")
         } else if opens_to_peers {
-            "authentication of nodes, but the controller listener admits anyone (ssl.client.auth)"
+            "authentication of nodes, but a controller listener admits anyone (ssl.client.auth, \
+             quorate.plaintext.peers)"
         } else {
             return Ok(());
         };
@@ -233,18 +241,37 @@ fn listeners(
         .filter(move |listener| listener.kind == kind)
 }
 
+/// Returns whether `dir` has a readable record that was not cut short.
+fn has_whole_record(dir: &Path) -> bool {
+    fs::read_to_string(dir.join(ENFORCED_NAME))
+        .is_ok_and(|text| text.contains("\nall.clients=") && text.ends_with('\n'))
+}
+
 /// Returns the data directory and the log's folder in it.
 fn record_dirs(settings: &NodeSettings, dir: &Path) -> [PathBuf; 2] {
     [dir.to_owned(), dir.join(format!("{}-0", settings.topic))]
 }
 
-fn open_client_listener(settings: &NodeSettings) -> Option<&ListenerSettings> {
-    listeners(settings, ListenerKind::Client).find(|listener| !settings.authenticates(listener))
+/// Returns whether a connection to `listener` can do without a login and a certificate.
+fn admits_anyone(settings: &NodeSettings, listener: &ListenerSettings) -> bool {
+    !settings.authenticates(listener)
+        || (settings.takes_plain_peers && listener.kind == ListenerKind::Controller)
+}
+
+/// Returns whether an anonymous connection has rights that no rule has granted.
+fn trusts_anonymous(settings: &NodeSettings) -> bool {
+    settings.rules_file.is_none()
+        || settings.allows_without_rule
+        || settings.super_users.iter().any(|user| user == ANONYMOUS)
+}
+
+fn open_listener(settings: &NodeSettings, kind: ListenerKind) -> Option<&ListenerSettings> {
+    listeners(settings, kind).find(|listener| admits_anyone(settings, listener))
 }
 
 fn all_listeners_authenticate(settings: &NodeSettings) -> bool {
     settings
         .listeners
         .iter()
-        .all(|listener| settings.authenticates(listener))
+        .all(|listener| !admits_anyone(settings, listener))
 }
