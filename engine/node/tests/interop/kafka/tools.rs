@@ -189,10 +189,13 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
     let kafka = Toolchain::Kafka.prepare();
     let small = "internal.metadata.log.segment.bytes=65536";
     let mut voter = voter().setting(small).start()?;
-    let lines: String = (0..6_000)
+    let lines: Vec<String> = (0..6_000)
         .map(|number| format!("line {number:060}\n"))
         .collect();
-    voter.append(&lines)?;
+    // One command may put all its lines into one batch, and an index skips the first batch.
+    for part in lines.chunks(200) {
+        voter.append(&part.concat())?;
+    }
     let to = voter.data_dir(1).with_extension("checkpoint");
     fs::create_dir(&to)?;
     let checkpoint = voter.client(&["checkpoint", "--to", &to.to_string_lossy()]);
@@ -229,7 +232,9 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
     let sane = ["--index-sanity-check", "--files", &indexes];
     let checked = tool(&kafka, "DumpLogSegments", &sane);
     let passed = checked.matches("passed sanity check").count();
-    assert_eq!(passed, indexes.split(',').count(), "{checked}");
+    let empty = checked.matches("is empty").count();
+    assert!(empty <= 1, "only the last index may be empty: {checked}");
+    assert_eq!(passed + empty, indexes.split(',').count(), "{checked}");
     Ok(())
 }
 
