@@ -127,7 +127,8 @@ fn each_test_of_etcd_passes_unless_the_list_names_it() {
     let (passed, failed): (Vec<_>, Vec<_>) = reports
         .iter()
         .partition(|report| report.verdict == Verdict::Passed);
-    let mut faults = Vec::from_iter(failed.iter().map(ToString::to_string));
+    let describe = |report: &&Report| format!("{report}\n{}", report.first_error());
+    let mut faults = Vec::from_iter(failed.iter().map(describe));
     for report in failed {
         println!("--- {report}\n{}", report.end_of_log());
     }

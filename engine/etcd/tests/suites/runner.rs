@@ -23,6 +23,7 @@ const SETTINGS: [(&str, &str); 2] = [
     ),
     ("ETCD_BCRYPT_COST", "4"),
 ];
+const WORDS_SHOWN: usize = 80;
 const LINES_SHOWN: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -46,6 +47,15 @@ fn read(log: &Path) -> String {
 }
 
 impl Report {
+    /// Returns the first failed assertion or panic as one line, which fits into a short summary.
+    pub fn first_error(&self) -> String {
+        let log = read(&self.log);
+        let signs = ["Error:", "panic:", "timed out", "could not start"];
+        let start = signs.iter().filter_map(|sign| log.find(sign)).min();
+        let words = log[start.unwrap_or(log.len())..].split_whitespace();
+        Vec::from_iter(words.take(WORDS_SHOWN)).join(" ")
+    }
+
     pub fn end_of_log(&self) -> String {
         let log = read(&self.log);
         let lines = Vec::from_iter(log.lines().take_while(|line| !line.starts_with(OVERDUE)));
@@ -75,15 +85,20 @@ fn stdout(command: &mut Command) -> String {
 
 /// Returns a command that runs its remaining arguments in new network and PID namespaces. All
 /// processes in them are killed when the command exits.
-fn isolated() -> Command {
+///
+/// The command keeps its temporary files in a tmpfs at `scratch`. The suites test the API and fail
+/// a call after a few seconds, so their result must not depend on what else the disk is doing.
+fn isolated(scratch: &TempDir) -> Command {
+    // The shell must not exec the test, because PID 1 has to reap orphaned processes.
+    let script = r#"ip link set lo up && mount -t tmpfs tmpfs "$TMPDIR" && "$@"; exit $?"#;
     let mut command = Command::new("timeout");
     command
         .args(["--signal=KILL", &(LIMIT.as_secs() + 10).to_string()])
         .args(["unshare", "--net", "--pid", "--kill-child", "--mount-proc"])
-        // The shell must not exec the test, because PID 1 has to reap orphaned processes.
-        .args(["sh", "-c", r#"ip link set lo up && "$@"; exit $?"#, "-"])
+        .args(["sh", "-c", script, "-"])
         .stdin(Stdio::null())
-        .env_clear();
+        .env_clear()
+        .env("TMPDIR", scratch.path());
     let kept = ["PATH", "EXPECT_DEBUG"].into_iter();
     command.envs(kept.filter_map(|name| Some((name, std::env::var_os(name)?))));
     command
@@ -91,7 +106,7 @@ fn isolated() -> Command {
 
 impl Runner {
     pub fn build(suites: &[&str]) -> Self {
-        stdout(isolated().arg("true"));
+        stdout(isolated(&TempDir::new().unwrap()).arg("true"));
         let tools = ["etcdctl", "etcdutl"];
         for name in tools.iter().chain(suites) {
             built(name);
@@ -121,7 +136,8 @@ impl Runner {
         symlink(format!("{BUILT}/fixtures"), dir.path().join("fixtures")).unwrap();
         let log = PathBuf::from(format!("{LOGS}/{test}.log"));
         let (file, start) = (File::create(&log).unwrap(), Instant::now());
-        let status = isolated()
+        let scratch = TempDir::new().unwrap();
+        let status = isolated(&scratch)
             .arg(format!("{BUILT}/{suite}"))
             .args(["-test.v", &format!("-test.run=^{name}$")])
             .arg(format!("-test.timeout={}s", LIMIT.as_secs()))
@@ -131,7 +147,6 @@ impl Runner {
             // TLS.
             .env("E2E_TEST_MINIMAL", "true")
             .envs(SETTINGS)
-            .env("TMPDIR", dir.path())
             .current_dir(working_dir)
             .stdout(file.try_clone().unwrap())
             .stderr(file)
