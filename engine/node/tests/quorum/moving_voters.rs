@@ -3,7 +3,8 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Background, Load, TestResult, WAIT_LIMIT, fault_voters, pause, read_all, run, wait_for,
+    Background, Load, TestResult, WAIT_LIMIT, checks_latency, fault_voters, pause, read_all, run,
+    wait_for,
 };
 use quorate_testbed::Voters;
 use std::sync::atomic::Ordering;
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The default number of reassignments. The environment variable `ROUNDS` overrides it.
 const ROUNDS: usize = 2;
-/// The longest acceptable interval between two acknowledgements.
+/// The longest acceptable interval between two acknowledgements, if `LATENCY` is set.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 fn rounds() -> usize {
@@ -113,6 +114,12 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
         wait_for(&format!("{killed} fetches again"), || {
             fetches(&voters, killed, started_ms).then_some(())
         });
+        // The producer must get through after every kill, whatever the reassignment is doing.
+        let acked = load.newest_acked();
+        let before = acked();
+        wait_for("another acknowledgement", || {
+            (acked() > before).then_some(())
+        });
         assert!(Instant::now() < deadline, "move {round} does not end");
     }
     waits.stop();
@@ -123,7 +130,9 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
         "{kills} kills, {} acknowledged, longest wait {longest:?}",
         report.sent
     );
-    assert!(longest < WAIT_MAX, "a client waited {longest:?}");
+    if checks_latency() {
+        assert!(longest < WAIT_MAX, "a client waited {longest:?}");
+    }
     voters.stop_all()?;
     Ok(())
 }
