@@ -148,6 +148,7 @@ macro_rules! at_leader {
 // These modules use the macro, so they must be declared after it.
 pub(crate) mod access;
 mod backup;
+mod buffered;
 mod groups;
 mod keys;
 mod list;

@@ -1,6 +1,7 @@
 //! Reads the log as a stream of records.
 
 use super::Client;
+use super::buffered::Buffered;
 use crate::connector::Connector;
 use crate::cursor::Cursor;
 use crate::key_error::KeyError;
@@ -10,11 +11,11 @@ use futures_core::{FusedStream, Stream};
 use quorate_format::Record;
 use quorate_raft::Offset;
 use quorate_wire::ApiKey;
+use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::{fmt, vec};
 
 /// The place in the log at which [`Client::records`] begins. An [`Offset`] converts into it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,8 +76,7 @@ impl LogRecord {
 pub struct Records {
     connector: Arc<Connector>,
     cursor: Cursor,
-    decoded: vec::IntoIter<LogRecord>,
-    has_ended: bool,
+    decoded: Buffered<LogRecord>,
 }
 
 impl Client {
@@ -94,8 +94,7 @@ impl Client {
         Ok(Records {
             connector: Arc::clone(&self.connector),
             cursor: Cursor::new(from),
-            decoded: vec::IntoIter::default(),
-            has_ended: false,
+            decoded: Buffered::new(),
         })
     }
 }
@@ -104,7 +103,7 @@ impl Records {
     /// Returns the offset from which a new stream can resume without missing or repeating a record.
     #[must_use]
     pub fn position(&self) -> Offset {
-        let next = self.decoded.as_slice().first();
+        let next = self.decoded.peek();
         next.map_or(self.cursor.position(), |record| record.offset)
     }
 
@@ -112,37 +111,27 @@ impl Records {
     pub async fn next(&mut self) -> Option<Result<LogRecord, KeyError>> {
         poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
     }
-
-    fn poll_record(&mut self, cx: &mut Context) -> Poll<Result<LogRecord, KeyError>> {
-        loop {
-            if let Some(record) = self.decoded.next() {
-                return Poll::Ready(Ok(record));
-            }
-            ready!(self.cursor.poll_fill(cx, &self.connector))?;
-            self.decoded = self
-                .cursor
-                .decode(|record| Some(LogRecord::of(record)))?
-                .into_iter();
-        }
-    }
 }
 
 impl Stream for Records {
     type Item = Result<LogRecord, KeyError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Option<Self::Item>> {
-        if self.has_ended {
-            return Poll::Ready(None);
-        }
-        let next = ready!(self.poll_record(cx));
-        self.has_ended = next.as_ref().is_err_and(|error| !error.is_retriable());
-        Poll::Ready(Some(next))
+        let Self {
+            connector,
+            cursor,
+            decoded,
+        } = &mut *self;
+        decoded.poll_next(|| {
+            ready!(cursor.poll_fill(cx, connector))?;
+            Poll::Ready(Ok(cursor.decode(|record| Some(LogRecord::of(record)))?))
+        })
     }
 }
 
 impl FusedStream for Records {
     fn is_terminated(&self) -> bool {
-        self.has_ended
+        self.decoded.has_ended()
     }
 }
 

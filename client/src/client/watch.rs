@@ -1,17 +1,18 @@
 //! Follows the changes of keys with a prefix.
 
 use super::Client;
+use super::buffered::Buffered;
 use crate::connector::Connector;
 use crate::cursor::Cursor;
 use crate::entries::Change;
 use crate::key_error::KeyError;
 use futures_core::{FusedStream, Stream};
 use quorate_raft::Offset;
+use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::{fmt, vec};
 
 /// The changes to the keys with a given prefix, created by [`Client::watch`]. A watch occupies a
 /// connection while it waits.
@@ -45,8 +46,7 @@ impl Watch {
     pub fn into_stream(self) -> Changes {
         Changes {
             watch: self,
-            decoded: vec::IntoIter::default(),
-            has_ended: false,
+            decoded: Buffered::new(),
         }
     }
 
@@ -76,15 +76,14 @@ impl fmt::Debug for Watch {
 #[derive(Debug)]
 pub struct Changes {
     watch: Watch,
-    decoded: vec::IntoIter<Change>,
-    has_ended: bool,
+    decoded: Buffered<Change>,
 }
 
 impl Changes {
     /// Returns the offset from which a new watch can resume without missing a change.
     #[must_use]
     pub fn position(&self) -> Offset {
-        let next = self.decoded.as_slice().first();
+        let next = self.decoded.peek();
         next.map_or(self.watch.position(), |change| change.offset)
     }
 
@@ -98,18 +97,14 @@ impl Stream for Changes {
     type Item = Result<Change, KeyError>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Option<Self::Item>> {
-        if self.decoded.len() == 0 && !self.has_ended {
-            let changes = ready!(self.watch.poll_changes(cx));
-            self.has_ended = changes.as_ref().is_err_and(|error| !error.is_retriable());
-            self.decoded = changes?.into_iter();
-        }
-        Poll::Ready(self.decoded.next().map(Ok))
+        let Self { watch, decoded } = &mut *self;
+        decoded.poll_next(|| watch.poll_changes(cx))
     }
 }
 
 impl FusedStream for Changes {
     fn is_terminated(&self) -> bool {
-        self.has_ended
+        self.decoded.has_ended()
     }
 }
 

@@ -71,8 +71,9 @@ async fn live_owner_keeps_its_lock_when_the_quorum_hangs_for_longer_than_the_ttl
     let voter = voter().alone().start()?;
     let lock = client_of(&voter).await?.lock("job", "owner", s(3)).await?;
     let other = client_of(&voter).await?;
-    let contender = tokio::spawn(async move { other.lock("job", "other", s(3)).await });
-    sleep(s(1)).await;
+    let mut contender = tokio::spawn(async move { other.lock("job", "other", s(3)).await });
+    // The contender reads the lock several times, and must keep waiting.
+    assert!(timeout(s(1), &mut contender).await.is_err());
     voter.pause(1)?;
     timeout(WAIT_LIMIT, lock.lost()).await?;
     sleep(s(4)).await;
