@@ -56,8 +56,7 @@ impl Raft {
         self.save_ms() * SAVES_PER_ELECTION
     }
 
-    /// Postpones this replica's own election after it granted a pre-vote, to give the candidate
-    /// time to win.
+    /// Postpones this replica's own election, to give an up-to-date candidate time to win.
     pub(crate) fn wait_for_candidate(&mut self, now: Instant) {
         let soonest = now.plus_ms(self.save_ms() * SAVES_PER_ELECTION);
         match &mut self.state {

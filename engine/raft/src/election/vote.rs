@@ -88,6 +88,10 @@ impl Raft {
             .voter
             .is_some_and(|key| !self.is_addressed_to_self(key))
         {
+            // An emptied directory cannot vote, but its own candidacy would depose the winner.
+            if self.log.is_no_longer_than(request.last) {
+                self.wait_for_candidate(now);
+            }
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         Ok(self.vote(now, request, sender_start, stamp))

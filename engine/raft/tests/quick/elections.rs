@@ -453,3 +453,33 @@ fn refusal_of_an_address_that_the_leader_has_left_is_no_sign_of_its_death() {
     };
     assert!(sent.any(is_there), "no Fetch at its new address");
 }
+
+/// An emptied directory still takes itself for a configured voter. If a voter lacks pre-votes,
+/// nothing else keeps that directory from deposing each winner of a slow election.
+#[test]
+fn emptied_directory_gives_a_candidate_the_time_of_a_slow_election() {
+    let mut replica = Replica::voter(3, None, 0);
+    let to_lost_directory = |epoch| VoteRequest {
+        voter: Some(ReplicaKey { id: 1, ..key(9) }),
+        ..vote_request(2, epoch, at(5, 1))
+    };
+    // The first request shows that a vote takes 900 ms to store.
+    let (first, token, mut out) = (
+        Request::Vote(to_lost_directory(4)),
+        replica.new_token(),
+        Outputs::new(),
+    );
+    replica
+        .raft
+        .on_request(replica.now, token, &first, &mut out);
+    replica.now = replica.now.plus_ms(900);
+    replica.settle(out);
+    assert_eq!(
+        replica.vote(to_lost_directory(5)).error,
+        ErrorCode::INVALID_VOTER_KEY
+    );
+    replica.elapse(3_500);
+    assert_eq!(replica.raft.role(), Role::Unattached);
+    replica.elapse(200);
+    assert_eq!(replica.raft.role(), Role::Prospective);
+}
