@@ -10,9 +10,18 @@ use quorate_format::{Cleanup, CleanupPolicy, state_check_batch};
 use quorate_raft::{Instant, Offset, start_of_epoch};
 use quorate_wire::propose::NodeState;
 
-/// Maximum time after a write before the leader makes all nodes snapshot their state and compare
+/// The time after a write at which the leader makes all nodes snapshot a small state and compare
 /// hashes.
 const CHECK_AFTER_MS: u64 = 600_000;
+
+/// The average rate at which the snapshots of a quiet state may write, which is 1 MB/s.
+const QUIET_BYTES_PER_MS: u64 = 1_000;
+
+/// Returns how long after a write a state check is due. Each check saves the whole state, so a
+/// large state waits longer.
+fn check_after_ms(snapshot_bytes: u64) -> u64 {
+    CHECK_AFTER_MS.max(snapshot_bytes / QUIET_BYTES_PER_MS)
+}
 
 #[derive(Default)]
 pub(super) struct Maintenance {
@@ -104,9 +113,21 @@ impl Maintenance {
             .derived_state()
             .is_some_and(|log| log.data_end > self.checked);
         self.changed_at = has_changed.then(|| self.changed_at.unwrap_or(now));
+        let after_ms = check_after_ms(replica.snapshot().map_or(0, |info| info.bytes));
         replica.bytes_after(self.checked) >= replica.snapshot_interval()
             || self
                 .changed_at
-                .is_some_and(|at| now.ms_since(at) >= CHECK_AFTER_MS)
+                .is_some_and(|at| now.ms_since(at) >= after_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quiet_state_is_saved_after_ten_minutes_or_one_second_per_megabyte() {
+        let minutes = [0, 600, 3_000, 12_000].map(|mb| check_after_ms(mb * 1_000_000) / 60_000);
+        assert_eq!(minutes, [10, 10, 50, 200]);
     }
 }
