@@ -25,7 +25,7 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The maximum number of connections. Additional clients share them.
+/// The default limit on connections. Additional clients share them.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
 
 #[derive(clap::Args)]
@@ -33,6 +33,9 @@ pub(crate) struct Arguments {
     /// Numbers of clients, measured in turn
     #[arg(long, value_delimiter = ',', default_value = "1,16,128")]
     clients: Vec<usize>,
+    /// Greatest number of connections that the clients share
+    #[arg(long, default_value_t = CONNECTIONS_MAX, conflicts_with_all = ["floor", "library"])]
+    connections: usize,
     /// Size of a record's value, in bytes
     #[arg(long, default_value_t = 256, value_name = "BYTES")]
     record_size: usize,
@@ -84,6 +87,8 @@ pub(crate) struct Plan {
     pub(crate) key: Option<&'static [u8]>,
     /// The maximum number of commits in flight.
     pub(crate) clients: usize,
+    /// The maximum number of connections to a Quorate leader.
+    pub(crate) connections: usize,
     /// The commits to start per second (open loop). With `None`, each client starts its next commit
     /// when the previous one completes (closed loop).
     pub(crate) rate: Option<f64>,
@@ -99,6 +104,7 @@ impl Plan {
         Self {
             key: None,
             clients: 1,
+            connections: CONNECTIONS_MAX,
             rate: None,
             record_size: 256,
             warm_up: Duration::from_millis(300),
@@ -124,6 +130,9 @@ struct Figures {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     if arguments.clients.contains(&0) {
         return Err("--clients: at least 1".into());
+    }
+    if arguments.connections == 0 {
+        return Err("--connections: at least 1".into());
     }
     if arguments
         .rate
@@ -182,6 +191,7 @@ fn plan(arguments: &Arguments, clients: usize) -> Plan {
     Plan {
         key: None,
         clients,
+        connections: arguments.connections,
         rate: arguments.rate,
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.warmup_seconds),

@@ -203,6 +203,7 @@ fn measure<'a>(
         record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
         duration: Duration::from_secs_f64(arguments.seconds),
+        connections: crate::commit::CONNECTIONS_MAX,
         spin: Duration::ZERO,
     };
     let chosen: Vec<&Contestant> = chosen.collect();

@@ -84,6 +84,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         record_size: arguments.record_size,
         warm_up: Duration::from_millis(500),
         duration: Duration::from_secs_f64(arguments.seconds),
+        connections: commit::CONNECTIONS_MAX,
         spin: Duration::ZERO,
     });
     commit::measure_all(

@@ -15,11 +15,13 @@ mod client;
 mod disk;
 mod member_blocking;
 mod member_ring;
+mod open_loop;
 mod quorum;
 mod way;
 
 use crate::latency::Latencies;
 use crate::site::Site;
+use clap::value_parser;
 use quorate_testbed::Process;
 use serde::Serialize;
 use std::error::Error;
@@ -47,6 +49,10 @@ pub(crate) struct Arguments {
     /// Measure only ways whose description contains this text, such as "ring, sleep"
     #[arg(long, default_value = "", value_name = "TEXT")]
     method: String,
+    /// Begin this many commits per second, even while earlier ones are in flight (open loop). Only
+    /// the ways with a ring are measured, because the others do not share a flush among commits
+    #[arg(long, value_name = "COMMITS_PER_S", value_parser = value_parser!(u32).range(1..=100_000))]
+    rate: Option<u32>,
     /// Print one JSON object instead of a line of text
     #[arg(long)]
     json: bool,
@@ -92,10 +98,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let cpus = std::thread::available_parallelism()?.get();
     let mut tried = Vec::new();
     for way in way::all(cpus) {
-        if !way.to_string().contains(&arguments.method) {
+        let keeps_up = arguments.rate.is_none() || way.engine == Engine::Ring;
+        if !keeps_up || !way.to_string().contains(&arguments.method) {
             continue;
         }
-        let latencies = measure(&way, &arguments.dir, &Site::default(), arguments.seconds)?;
+        let latencies = measure(
+            &way,
+            &arguments.dir,
+            &Site::default(),
+            arguments.seconds,
+            arguments.rate,
+        )?;
         let figures = figures(&way, &latencies);
         eprintln!(
             "{:60} p50 {:7.1} us   p99 {:7.1} us   p99.9 {:7.1} us",
@@ -114,6 +127,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
                 bound_us,
                 tried: &tried
             })?
+        );
+    } else if let Some(rate) = arguments.rate {
+        println!(
+            "floor at {rate} commits/s: p50 {} us, p99 {} us, p99.9 {} us ({})",
+            best.p50_us, best.p99_us, best.p999_us, best.method
         );
     } else {
         println!(
@@ -170,10 +188,16 @@ pub(crate) fn measure_at(
     site: &Site,
     seconds: f64,
 ) -> Result<Latencies, Box<dyn Error>> {
-    measure(&way::all(1)[0], dir, site, seconds)
+    measure(&way::all(1)[0], dir, site, seconds, None)
 }
 
-fn measure(way: &Way, dir: &Path, site: &Site, seconds: f64) -> Result<Latencies, Box<dyn Error>> {
+fn measure(
+    way: &Way,
+    dir: &Path,
+    site: &Site,
+    seconds: f64,
+    rate: Option<u32>,
+) -> Result<Latencies, Box<dyn Error>> {
     let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
     let (first, second) = (follower(1)?, follower(2)?);
     let addresses = [
@@ -181,7 +205,7 @@ fn measure(way: &Way, dir: &Path, site: &Site, seconds: f64) -> Result<Latencies
         site.peer_address(second.address.port())?,
     ];
     let leader = Member::start(way, way.placement.leader, site.dir(0, dir), &addresses)?;
-    client::measure(leader.address, way, Duration::from_secs_f64(seconds))
+    client::measure(leader.address, way, Duration::from_secs_f64(seconds), rate)
 }
 
 fn figures(way: &Way, latencies: &Latencies) -> Figures {

@@ -78,8 +78,8 @@ enum Command {
     Floor(floor::Arguments),
     /// Measure latency and rate of commits, by number of clients
     ///
-    /// Each client has one Produce (acks=all) with one record in flight. All clients share at most
-    /// 16 connections. The command starts three voters, unless you name the servers of a quorum.
+    /// Each client has one Produce (acks=all) with one record in flight, and the clients share a
+    /// few connections. The command starts three voters, unless you name the servers of a quorum.
     Commit(commit::Arguments),
     /// Count system calls, context switches, allocations and instructions per commit
     ///

@@ -71,6 +71,7 @@ impl Listener {
             record_size: 256,
             warm_up: Duration::from_millis(300),
             duration: Duration::from_secs_f64(seconds),
+            connections: crate::commit::CONNECTIONS_MAX,
             spin: Duration::ZERO,
         }
     }

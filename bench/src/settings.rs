@@ -172,6 +172,7 @@ fn measure(
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds.min(0.8) / 4.0),
         duration: Duration::from_secs_f64(arguments.seconds),
+        connections: crate::commit::CONNECTIONS_MAX,
         spin: Duration::ZERO,
     };
     let mut plans: Vec<Plan> = (arguments.clients.iter())
@@ -292,6 +293,7 @@ mod tests {
             record_size: 256,
             warm_up: Duration::ZERO,
             duration: Duration::from_secs(1),
+            connections: crate::commit::CONNECTIONS_MAX,
             spin: Duration::ZERO,
         };
         // The machine was slow in the second round, for both.

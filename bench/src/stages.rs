@@ -67,6 +67,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             record_size: 256,
             warm_up: Duration::ZERO,
             duration: Duration::from_secs_f64(arguments.seconds),
+            connections: crate::commit::CONNECTIONS_MAX,
             spin: Duration::ZERO,
         };
         let before = read(&quorum, leading)?;

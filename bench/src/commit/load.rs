@@ -5,9 +5,9 @@
 //! even if no client was free then. This avoids coordinated omission: a server that stalls is also
 //! charged for the commits that could not be sent during the stall.
 
+use super::Plan;
 use super::leader::Leader;
 use super::session::{Committed, Session};
-use super::{CONNECTIONS_MAX, Plan};
 use crate::latency::Latencies;
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord};
@@ -92,7 +92,7 @@ pub(crate) fn run(leader: &Leader, plan: &Plan) -> Result<Latencies, Box<dyn Err
 pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<dyn Error>> {
     let batch = Bytes::from(batch_with(plan.key, plan.record_size)?);
     let connect = |_| connect(leader, &batch);
-    let count = plan.clients.min(CONNECTIONS_MAX);
+    let count = plan.clients.min(plan.connections);
     let connections = (0..count).map(connect).collect::<io::Result<Vec<_>>>()?;
     // The default timer slack would start scheduled commits up to 50 us late.
     set_current_timer_slack(NonZeroU64::new(1))?;

@@ -97,6 +97,7 @@ fn plan(clients: usize) -> Plan {
         record_size: 100,
         warm_up: Duration::from_millis(20),
         duration: Duration::from_millis(200),
+        connections: crate::commit::CONNECTIONS_MAX,
         spin: Duration::ZERO,
     }
 }

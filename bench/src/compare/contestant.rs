@@ -39,6 +39,7 @@ impl Contestant {
             record_size: 256,
             warm_up: Duration::ZERO,
             duration,
+            connections: crate::commit::CONNECTIONS_MAX,
             spin: Duration::ZERO,
         };
         (self.run)(&plan)?;

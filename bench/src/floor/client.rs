@@ -1,7 +1,7 @@
 //! The client of the `floor` benchmark, which sends one frame at a time and times each response.
 
 use super::way::Way;
-use super::{FRAME_BYTES, RESPONSE_BYTES};
+use super::{FRAME_BYTES, RESPONSE_BYTES, open_loop};
 use crate::latency::Latencies;
 use std::error::Error;
 use std::io::{self, ErrorKind, Read, Write};
@@ -10,31 +10,40 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The time for which the client runs before latencies are recorded.
-const WARM_UP: Duration = Duration::from_millis(200);
+pub(super) const WARM_UP: Duration = Duration::from_millis(200);
 
 /// The maximum time to wait for a response.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Commits against the leader at `address` for `duration`.
+/// Commits against the leader at `address` for `duration`, in an open loop if `rate` is given.
 pub(crate) fn measure(
     address: SocketAddr,
     way: &Way,
     duration: Duration,
+    rate: Option<u32>,
 ) -> Result<Latencies, Box<dyn Error>> {
     let way = *way;
     // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
-    let client = thread::spawn(move || commit_for(address, &way, duration));
+    let client = thread::spawn(move || commit_for(address, &way, duration, rate));
     let latencies = client.join().map_err(|_| "the floor's client panicked")??;
     Ok(latencies)
 }
 
-fn commit_for(address: SocketAddr, way: &Way, duration: Duration) -> io::Result<Latencies> {
+fn commit_for(
+    address: SocketAddr,
+    way: &Way,
+    duration: Duration,
+    rate: Option<u32>,
+) -> io::Result<Latencies> {
     if let Some(cpu) = way.placement.client {
         quorate_ring::pin_to_cpu(cpu)?;
     }
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
+    if let Some(rate) = rate {
+        return open_loop::commit_at_rate(&mut stream, rate, duration);
+    }
     stream.set_nonblocking(way.spin)?;
     let mut latencies = Latencies::new();
     let mut now = Instant::now();

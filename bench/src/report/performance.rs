@@ -411,6 +411,7 @@ fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
         record_size: 256,
         warm_up: Duration::from_secs(1),
         duration: Duration::from_secs(FLAME_SECONDS),
+        connections: crate::commit::CONNECTIONS_MAX,
         spin: Duration::ZERO,
     };
     let processes = quorum.processes();
