@@ -59,7 +59,10 @@ impl Peers {
             buf.clear();
             link.spare = Some(buf);
         }
-        self.reachability.on_reached(link.peer.id);
+        // Before the handshake is complete, the bytes may belong to another protocol.
+        if link.outbound.is_ready() {
+            self.reachability.on_reached(link.peer.id);
+        }
         let mut last = self.last_response.take().unwrap_or_default();
         loop {
             let link = self.links[index].as_mut().expect("still there");
@@ -86,6 +89,11 @@ impl Peers {
                         %error,
                         "a peer refused this node or sent a malformed response"
                     );
+                    let why = format!(
+                        "it refuses this node or speaks another protocol: {error}. Compare the TLS \
+                         and login settings of both nodes (listener.security.protocol.map)"
+                    );
+                    self.reachability.on_unreachable(now, &link.peer, why);
                     self.fail(index, RequestFailure::Disconnected);
                     return;
                 }

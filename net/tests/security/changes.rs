@@ -297,7 +297,7 @@ fn one_of_two_client_listeners_cannot_lose_its_login() {
     let load = |settings| Guard::load(settings, Problems::default(), Some(dir.path().into()));
     load(settings.clone())
         .unwrap()
-        .begin_enforcing(None)
+        .begin_enforcing(None, false)
         .unwrap();
     settings.listeners[2].protocol = Protocol::Plaintext;
     let error = load(settings).map(drop).unwrap_err().to_string();

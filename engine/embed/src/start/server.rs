@@ -288,7 +288,7 @@ impl Node {
         }
         let derived = &opened.log.producers;
         self.guard
-            .begin_enforcing(derived.access.as_deref())
+            .begin_enforcing(derived.access.as_deref(), opened.log.log_end.0 > 0)
             .map_err(security_error(config))?;
         watch_limits(config, self.indexed_keys_max(derived.conditions));
         self.controller_listeners.listen("controller")?;

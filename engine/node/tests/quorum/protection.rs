@@ -403,6 +403,47 @@ fn a_new_node_that_admits_anyone_stops_and_remembers_the_certificates_of_its_quo
 }
 
 #[test]
+fn an_unchanged_node_restarts_after_a_voter_has_closed_its_last_open_listener() -> TestResult {
+    let (mut nodes, files, config) = with_certificates()?;
+    let client = files.path().join("client").display().to_string();
+    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    let open = [
+        "--config",
+        &config,
+        "--set",
+        "listener.name.client.ssl.client.auth=none",
+    ];
+    let unchanged = [&open[..], &["--join", &leader, "--listen-peers", &own]].concat();
+    nodes.stop(1);
+    nodes.start_with(1, &[&open[..], &["--set", OVERRIDE]].concat());
+    for _ in 0..3 {
+        nodes.until_done(&["put", "color", "blue", "--command-config", &client]);
+        nodes.start_with(2, &unchanged);
+        nodes.wait_for("node 2 is ready", || {
+            get(&nodes.admin(2), "/readyz")
+                .ok()
+                .filter(|page| page.status == 200)
+        });
+        nodes.stop(2);
+        nodes.stop(1);
+        nodes.start_with(1, &["--config", &config]);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_node_without_tls_names_the_peer_that_it_cannot_understand() -> TestResult {
+    let (mut nodes, _files, _) = with_certificates()?;
+    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    nodes.start_with(2, &["--join", &leader, "--listen-peers", &own]);
+    nodes.wait_for("the peer and the remedy in /readyz", || {
+        let body = get(&nodes.admin(2), "/readyz").ok()?.body;
+        (body.contains(&leader) && body.contains("Compare the TLS")).then_some(())
+    });
+    Ok(())
+}
+
+#[test]
 fn voters_that_refuse_each_other_say_so_in_their_probes_and_to_ordinary_users() -> TestResult {
     let mut quorum = Guarded::start(2)?;
     quorum.nodes.kill(1);

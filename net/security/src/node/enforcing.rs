@@ -18,10 +18,19 @@ impl Guard {
     /// Checks that this node can enforce the users and ACL rules of its log, and records its
     /// protection in the data directory. Call this after recovery and before the node listens.
     ///
+    /// Only a node that starts without records must match the authentication of the voters. Any
+    /// other node is bound by what its own directory has enforced, so that it can restart unchanged
+    /// while the operator secures one node after another.
+    ///
     /// # Errors
     /// Fails if the node lacks logins or an authorizer that the log needs.
     #[doc(hidden)]
-    pub fn begin_enforcing(&self, tables: Option<&AccessTables>) -> Result<(), SecurityError> {
+    pub fn begin_enforcing(
+        &self,
+        tables: Option<&AccessTables>,
+        has_records: bool,
+    ) -> Result<(), SecurityError> {
+        self.seen().is_established = has_records;
         Protection::of_log(tables).check(&self.settings, "the log has")?;
         self.check_replicated(tables)?;
         if self.settings.allows_downgrade() {

@@ -61,6 +61,8 @@ pub(super) struct Observations {
     pub(super) lockout_status: LockoutStatus,
     /// The authentication of other nodes that this node's settings fall short of.
     pub(super) demanded: Protection,
+    /// Whether the log already had records when this node started.
+    pub(super) is_established: bool,
     /// The first error from the last reload.
     file_fault: Option<String>,
     /// A description of how the security files differ from the log.

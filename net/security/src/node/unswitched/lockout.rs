@@ -187,7 +187,7 @@ impl Guard {
         seen.missing.on_report(now, node, files);
         seen.missing.on_authorizer(node, bits & HAS_AUTHORIZER != 0);
         let demanded = Protection::of_voter(bits.cast_unsigned());
-        let falls_short = demanded.check(&self.settings, "").is_err();
+        let falls_short = !seen.is_established && demanded.check(&self.settings, "").is_err();
         if falls_short {
             seen.demanded = seen.demanded.or(demanded);
         }

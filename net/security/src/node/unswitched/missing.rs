@@ -9,8 +9,8 @@
 //! let a running quorum enable or disable ACLs: a node that had already reached the quorum, and one
 //! that has had rules itself. Such nodes merely do not lead while most voters have an authorizer.
 //!
-//! A node is locked in the same way if it starts with less authentication than a voter has. It then
-//! also stops (`enforcing.rs`).
+//! A node is locked in the same way if it starts with an empty log and less authentication than a
+//! voter has. It then also stops (`enforcing.rs`).
 
 use quorate_raft::{Instant, NodeId};
 use std::collections::BTreeMap;
