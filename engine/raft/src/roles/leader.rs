@@ -93,6 +93,8 @@ pub(crate) struct Leader {
     /// This is off when the voters can change. A voter that learned of its removal before the
     /// commit would stop taking part in elections, which could leave the quorum without a majority.
     pub(crate) serves_uncommitted: bool,
+    /// See [`Raft::hold_records`].
+    holds_records: bool,
 }
 
 impl Leader {
@@ -111,7 +113,8 @@ impl Leader {
 
     /// Returns whether records are available to `replica` at `offset`.
     fn has_records(&self, log_end: Offset, replica: ReplicaKey, offset: Offset) -> bool {
-        self.has_begun && self.end_for(replica, log_end) > offset
+        let is_held = self.holds_records && Some(offset) >= self.high_watermark;
+        self.has_begun && !is_held && self.end_for(replica, log_end) > offset
     }
 
     /// Returns whether the leader's high watermark is above `known`.
@@ -249,6 +252,7 @@ impl Raft {
             parked: Vec::new(),
             records_deadline: None,
             since: now,
+            holds_records: false,
             serves_uncommitted: !self.has_voters_in_log()
                 || self.is_mutant(Mutant::RemovalToldEarly),
         };
@@ -314,6 +318,17 @@ impl Raft {
             _ => Err(NotLeader {
                 leader: self.leader_info(),
             }),
+        }
+    }
+
+    /// Sets whether a leader withholds new records from the replicas that have all committed ones.
+    ///
+    /// Their Fetches are parked as if the log had not grown, and the first [`Raft::finish_turn`]
+    /// after the hold answers them. The driver uses this to send several appends in one response.
+    #[doc(hidden)]
+    pub fn hold_records(&mut self, holds: bool) {
+        if let State::Leader(leader) = &mut self.state {
+            leader.holds_records = holds;
         }
     }
 

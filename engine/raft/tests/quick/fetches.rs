@@ -126,6 +126,27 @@ fn records_of_the_leader_are_sent_before_they_are_flushed_and_committed_after() 
 }
 
 #[test]
+fn held_records_reach_a_current_follower_only_after_the_hold() {
+    let mut leader = Replica::leader();
+    leader.raft.hold_records(true);
+    let now = leader.now;
+    leader.raft.append(now, 10).expect("the leader");
+    let mut current = fetch_request(2, 2, at(4, 2));
+    current.high_watermark = Some(Offset(4));
+    let parked = leader.request(Request::Fetch(current));
+    leader.act(|_, _, _| ());
+    assert!(leader.answer(parked).is_none());
+    let lagging = leader.fetch(fetch_request(7, 2, at(0, 0)));
+    assert_eq!(lagging.expect("no hold").records_from, Some(Offset(0)));
+    leader.raft.hold_records(false);
+    leader.act(|_, _, _| ());
+    let Some(Response::Fetch(response)) = leader.answer(parked) else {
+        panic!("still parked");
+    };
+    assert_eq!(response.records_from, Some(Offset(4)));
+}
+
+#[test]
 fn parked_fetch_is_answered_empty_when_its_time_is_over() {
     let mut leader = Replica::leader();
     let parked = leader.request(Request::Fetch(fetch_request(7, 2, at(4, 2))));

@@ -9,6 +9,12 @@ use quorate_raft::{
 };
 
 impl Replica {
+    /// See [`Raft::hold_records`](quorate_raft::Raft::hold_records).
+    #[doc(hidden)]
+    pub fn hold_records(&mut self, holds: bool) {
+        self.raft.hold_records(holds);
+    }
+
     /// Sends a Fetch response with records from memory, or starts a disk read for them.
     pub(super) fn respond_fetch(
         &mut self,

@@ -54,7 +54,8 @@ impl RaftLoop {
         let of_clients = self.clients.as_ref().and_then(ConnectionSet::next_deadline);
         Instant::earliest([
             of_member,
-            of_log,
+            // The log writer does not run during a hold.
+            self.gathering.held_until().or(of_log),
             self.peers.next_deadline(),
             self.controllers.next_deadline(),
             of_clients,
