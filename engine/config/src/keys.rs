@@ -369,7 +369,8 @@ keys! {
         "The upper limit of that wait. It must not be below `controller.quorum.retry.backoff.ms`.";
     APPEND_LINGER = "controller.quorum.append.linger.ms", ms(0), Value("0"),
         "Accepted for compatibility with the files of Kafka's controllers, without effect. \
-         Quorate needs no timer: it collects appends while it writes the previous group.";
+         A leader collects appends while it writes the previous group, and decides by itself \
+         whether to wait for more.";
     FETCH_MAX_BYTES = "controller.quorum.fetch.max.bytes",
         bytes(1, BATCH_BYTES_MAX),
         Value("1048576"),
@@ -430,7 +431,8 @@ keys! {
         "The method that makes a group of appends durable. parallel: concurrent writes, then an \
          fdatasync. linked: another name of parallel. dsync: synchronous writes. thread: plain \
          system calls on a thread. auto: the method that `quorate format` measured as best on this \
-         disk and stored in the file `flush-method`, else parallel.";
+         disk and stored in the file `flush-method`. Without that file, the node begins with \
+         parallel and compares the methods on its own writes.";
     UNFLUSHED_BYTES_MAX = "log.unflushed.max.bytes", bytes(MIB, 1024 * MIB), Value("16777216"),
         "The amount of appended data without an fsync above which a leader reads no further \
          client requests. Higher values use more memory and make commits wait longer under \
@@ -446,7 +448,8 @@ keys! {
          clients append, for all replicas together. The leader adds twice the amount that clients \
          append. Higher values let replicas catch up sooner and slow down commits. The limit does \
          not apply while no client appends. If the reads delay its own writes, the leader reads \
-         less, but at least twice the amount that clients append.";
+         less, but at least twice the amount that clients append. In `quorate-etcd`, and in an \
+         embedded node from `Config::new` or `Config::join`, the default is the maximum.";
     TAIL_BYTES = "log.tail.bytes", bytes(MIB, 16 * 1024 * MIB), Value("33554432"),
         "The newest part of the log, kept in memory for followers and consumers. Higher values \
          let them lag further before the leader reads from disk. It must not be below \
@@ -492,12 +495,13 @@ keys! {
          adaptive: it polls for up to 30 us first, which saves wake-ups and takes more CPU time. \
          auto: adaptive if the loops are split and there are at least four CPUs, else block.";
     PIN_CPUS = "quorate.pin.cpus",
-        Kind::Text("CPU numbers, separated by commas, none twice"),
+        Kind::Text("CPU numbers, separated by commas, none twice, or auto"),
         Derived("no pinning"),
         "The CPUs for the raft loop, the log writer and the client loops, in this order. The \
          second CPU is unused if the log writer shares the raft loop's thread (`quorate.cores`). \
          Further loops are not pinned. All other threads keep off the CPUs of pinned loops, if \
-         the process has another one.";
+         the process has another one. auto: each loop gets a physical core of its own, on one NUMA \
+         node among the CPUs that the process may use, and one core stays free.";
     CLIENT_LOOPS = "quorate.client.loops", count(0, 64), Value("0"),
         "The number of threads that serve client connections. With 0, the raft loop serves them. \
          With more threads, the raft loop no longer decodes requests and encodes responses of \

@@ -157,7 +157,7 @@ pub struct ServerConfig {
     pub cores: Cores,
     /// How event loops wait for work (`quorate.wait`).
     pub wait: Wait,
-    /// The CPUs to pin the event loops to, or empty for no pinning (`quorate.pin.cpus`).
+    /// The CPUs to pin the event loops to (`quorate.pin.cpus`). Empty if unset or `auto`.
     pub pin_cpus: Vec<usize>,
     /// The number of threads dedicated to client connections (`quorate.client.loops`).
     pub client_loops: usize,
@@ -257,6 +257,13 @@ impl ServerConfig {
     pub fn quorum_name(&self) -> Option<&str> {
         let given = described::given(&self.described, &keys::QUORUM_NAME);
         given.map(str::trim).filter(|name| !name.is_empty())
+    }
+
+    /// Returns whether the node picks the CPUs of its loops itself (`quorate.pin.cpus=auto`).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pins_automatically(&self) -> bool {
+        self.pin_cpus.is_empty() && self.has_word(&keys::PIN_CPUS, "auto")
     }
 
     /// Returns whether the segment size was configured explicitly.
@@ -654,7 +661,8 @@ fn read_segment_bytes(values: &Values) -> Result<u64, ConfigError> {
 fn read_pin_cpus(values: &Values) -> Result<Vec<usize>, ConfigError> {
     /// The number of CPUs in a Linux affinity mask (`CPU_SETSIZE`).
     const CPU_COUNT_MAX: usize = 1024;
-    let Some(text) = values.text(&keys::PIN_CPUS)? else {
+    let text = values.text(&keys::PIN_CPUS)?;
+    let Some(text) = text.filter(|text| !text.eq_ignore_ascii_case("auto")) else {
         return Ok(Vec::new());
     };
     let items = text.split(',').map(|item| item.trim().parse().ok());

@@ -26,6 +26,7 @@
 pub mod background;
 pub mod client_loop;
 mod disk_budget;
+pub(crate) mod flush_tuner;
 pub(crate) mod history_writer;
 pub mod log_loop;
 pub mod lone_log;

@@ -7,3 +7,5 @@ pub mod io_engine;
 pub(crate) mod limits;
 pub mod mount;
 pub mod own_address;
+pub(crate) mod topology;
+pub(crate) mod write_cache;

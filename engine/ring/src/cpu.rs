@@ -3,6 +3,7 @@
 use rustix::io::Errno;
 use rustix::process::{Pid, setpriority_process};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use std::cell::Cell;
 use std::io;
 use std::sync::OnceLock;
 
@@ -16,6 +17,11 @@ const IOPRIO_BEST_EFFORT: libc::c_long = 2 << IOPRIO_CLASS_SHIFT | 6;
 /// The processors that [`reserve_cpus`] has left for all other threads.
 static OTHERS: OnceLock<CpuSet> = OnceLock::new();
 
+thread_local! {
+    /// The processors that this thread could use before it was pinned.
+    static BEFORE_PINNING: Cell<Option<CpuSet>> = const { Cell::new(None) };
+}
+
 /// Binds the calling thread to processor `cpu` (0 is the first).
 ///
 /// # Errors
@@ -24,6 +30,7 @@ pub fn pin_to_cpu(cpu: usize) -> io::Result<()> {
     if cpu >= CpuSet::MAX_CPU {
         return Err(io::Error::from_raw_os_error(libc::EINVAL));
     }
+    BEFORE_PINNING.set(BEFORE_PINNING.get().or(sched_getaffinity(None).ok()));
     let mut set = CpuSet::new();
     set.set(cpu);
     Ok(sched_setaffinity(None, &set)?)
@@ -54,11 +61,14 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     Ok(())
 }
 
-/// Moves the calling thread off the reserved CPUs. A thread spawned by a pinned loop would
-/// otherwise share that loop's CPU.
-pub(crate) fn leave_reserved_cpus() {
-    if let Some(others) = OTHERS.get() {
-        let _ = sched_setaffinity(None, others);
+/// Returns a function with which a thread that the caller spawns leaves the caller's CPU. A thread
+/// spawned by a pinned loop would otherwise share that CPU.
+pub(crate) fn unpinning() -> impl FnOnce() + Send {
+    let cpus = OTHERS.get().copied().or(BEFORE_PINNING.get());
+    move || {
+        if let Some(cpus) = cpus {
+            let _ = sched_setaffinity(None, &cpus);
+        }
     }
 }
 
@@ -111,6 +121,20 @@ pub fn run_only_when_idle() {
 pub(crate) mod tests {
     use super::*;
 
+    fn a_worker_of_a_pinned_thread_gets_all_cpus_back() {
+        let allowed = sched_getaffinity(None).unwrap();
+        let cpu = (0..CpuSet::MAX_CPU).find(|cpu| allowed.is_set(*cpu));
+        let pinned = std::thread::spawn(move || {
+            pin_to_cpu(cpu.unwrap()).unwrap();
+            let unpin = unpinning();
+            std::thread::spawn(|| {
+                unpin();
+                sched_getaffinity(None).unwrap()
+            })
+        });
+        assert_eq!(pinned.join().unwrap().join().unwrap(), allowed);
+    }
+
     fn a_thread_stays_on_the_processor_it_was_given() {
         std::thread::spawn(|| {
             pin_to_cpu(0).unwrap();
@@ -154,6 +178,7 @@ pub(crate) mod tests {
 
     pub(crate) fn all() -> Vec<crate::harness::Trial> {
         tests![NOTHING:
+            a_worker_of_a_pinned_thread_gets_all_cpus_back,
             a_thread_stays_on_the_processor_it_was_given,
             only_the_calling_thread_becomes_idle,
             an_idle_thread_does_not_get_the_idle_class_for_its_reads,

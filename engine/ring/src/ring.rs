@@ -220,6 +220,15 @@ impl Ring {
         }
     }
 
+    /// Changes [`RingConfig::disk_threads`] for later operations. They stay on io_uring if no
+    /// thread can be started. Do not call this between the operations of a linked chain.
+    #[doc(hidden)]
+    pub fn use_disk_threads(&mut self, is_on: bool) {
+        if let Backend::Uring(uring) = &mut self.backend {
+            uring.use_disk_threads(is_on);
+        }
+    }
+
     /// Registers the most frequently used file with io_uring, replacing the previous one. A
     /// registered file stays open until replaced. Registration is skipped while disk operations are
     /// in flight.

@@ -46,6 +46,8 @@ mod turn;
 struct Offload {
     disk: Disk,
     steps: Vec<Step>,
+    /// Whether new disk operations go to the pool.
+    is_on: bool,
 }
 
 impl Offload {
@@ -53,6 +55,7 @@ impl Offload {
         Offload {
             disk: Disk::new(waker),
             steps: Vec::new(),
+            is_on: true,
         }
     }
 
@@ -197,6 +200,17 @@ impl Uring {
         self.counters
     }
 
+    /// See [`Ring::use_disk_threads`](crate::Ring::use_disk_threads).
+    pub(crate) fn use_disk_threads(&mut self, is_on: bool) {
+        if is_on && self.offload.is_none() {
+            let mut offload = Offload::new(self.wake.waker());
+            self.offload = offload.disk.ensure_workers(1).is_ok().then_some(offload);
+        }
+        if let Some(offload) = &mut self.offload {
+            offload.is_on = is_on;
+        }
+    }
+
     /// Queues an operation for the next submission. With `link`, the following operation starts
     /// only if this one fully succeeds.
     ///
@@ -205,6 +219,7 @@ impl Uring {
     #[inline(always)]
     pub(crate) fn push(&mut self, mut op: Op, user: u64, link: bool) {
         if let Some(offload) = &mut self.offload
+            && offload.is_on
             && op.is_disk_io()
         {
             offload.steps.push(Step { op, user, link });

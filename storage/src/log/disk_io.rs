@@ -155,6 +155,13 @@ impl GroupExecutor {
         }
     }
 
+    /// Changes the flush method for the groups that start later.
+    #[doc(hidden)]
+    pub fn set_method(&mut self, ring: &mut Ring, method: FlushMethod) {
+        ring.use_disk_threads(method.needs_disk_threads());
+        self.method = method;
+    }
+
     /// Submits the writes for a group of batches, and records `now` as their start time.
     ///
     /// # Panics

@@ -193,6 +193,8 @@ impl Config {
                 .set("listeners", format!("CONTROLLER://{address}"))
                 .set("controller.listener.names", "CONTROLLER")
                 .set("admin.listener", "none")
+                // A new node needs the whole state, so only the disk budget paces its catch-up.
+                .set("fetch.catch.up.bytes.per.s", 1_u64 << 40)
                 .set("quorate.connections.max", 256),
         }
     }

@@ -19,6 +19,7 @@
 use crate::loops::background::{Background, Done, Mailbox};
 use crate::loops::disk_budget::delays::Delays;
 use crate::loops::disk_budget::zeros::ZerosChoice;
+use crate::loops::flush_tuner::FlushTuner;
 use crate::loops::wait::WaitKind;
 use crate::thread_group;
 use quorate_observe::clock::Clock;
@@ -38,6 +39,7 @@ use std::sync::Arc;
 pub struct LogDriver {
     writer: LogWriter<FileDisk>,
     executor: GroupExecutor,
+    tuner: Option<FlushTuner>,
     background: Background,
     metrics: Arc<LogMetrics>,
     syncs: Arc<Histogram>,
@@ -78,6 +80,7 @@ impl LogDriver {
         Self {
             writer,
             executor: GroupExecutor::new(ops, method),
+            tuner: None,
             background,
             metrics,
             syncs: Arc::default(),
@@ -95,6 +98,11 @@ impl LogDriver {
     /// flush.
     pub(crate) fn timed_in(self, syncs: Arc<Histogram>) -> Self {
         Self { syncs, ..self }
+    }
+
+    /// Sets the tuner that chooses the flush method by measuring the write groups.
+    pub(crate) fn tuned(self, tuner: Option<FlushTuner>) -> Self {
+        Self { tuner, ..self }
     }
 
     /// Disables checkpoints of the log end offset, for logs that are not needed after a crash.
@@ -218,6 +226,11 @@ impl LogDriver {
         let bytes = self.writer.stats().bytes - before.bytes;
         let group = self.delays.on_end(self.background.budget(), times, bytes);
         self.zeros.on_group(group);
+        if let Some(tuner) = &mut self.tuner
+            && let Some(method) = tuner.on_group(group.time_ns.unsigned_abs())
+        {
+            self.executor.set_method(ring, method);
+        }
         if event.is_none() {
             self.unnamed = Some(times);
         }
@@ -321,6 +334,12 @@ impl LogLoop {
     pub(crate) fn timed_in(mut self, syncs: Arc<Histogram>) -> Self {
         self.driver.syncs = syncs;
         self
+    }
+
+    /// Sets the tuner that chooses the flush method by measuring the write groups.
+    pub(crate) fn tuned(self, tuner: Option<FlushTuner>) -> Self {
+        let driver = self.driver.tuned(tuner);
+        Self { driver, ..self }
     }
 
     /// Ring size of the log loop, which has at most two writes and a flush in flight besides the

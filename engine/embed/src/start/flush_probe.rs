@@ -5,7 +5,8 @@
 //! case may lose badly in the other. The methods alternate in short rounds, so that outside noise
 //! affects them equally.
 //!
-//! The choice affects only speed, since all methods are equally durable.
+//! The choice affects only speed, since all methods are equally durable. A node without a
+//! stored choice measures its own write groups instead (`loops/flush_tuner.rs`).
 
 use crate::loops::lone_log::{LoneLog, LoneLogError};
 use quorate_config::ServerConfig;
@@ -116,27 +117,32 @@ fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ProbeErr
 /// default. Warns if a stored choice is unusable.
 #[must_use]
 pub fn choose(config: &ServerConfig) -> FlushMethod {
-    if let Some(method) = config.flush_method {
-        return method;
+    fixed_method(config).unwrap_or_default()
+}
+
+/// Returns the configured or stored flush method, or `None` if the running node must choose one.
+pub(crate) fn fixed_method(config: &ServerConfig) -> Option<FlushMethod> {
+    if config.flush_method.is_some() {
+        return config.flush_method;
     }
     let path = config.log_dir.join(FILE_NAME);
     let not_used = |why: &str| {
-        let (path, method) = (path.display(), FlushMethod::default());
-        tracing::warn!("the node ignores {path} and uses log.flush.method={method}: {why}");
-        method
+        let path = path.display();
+        tracing::warn!("the node ignores {path} and chooses a flush method while it runs: {why}");
+        None
     };
     let choice = match read(&config.log_dir) {
         Ok(Some(choice)) => choice,
-        Ok(None) => return FlushMethod::default(),
+        Ok(None) => return None,
         Err(error) => return not_used(&error.to_string()),
     };
     match device_of(&config.topic_dir()) {
         Ok(device) if device != choice.device => not_used(&format!(
-            "the file was measured on device {}, but the log is on device {device}. To measure \
-             again, run `quorate format --ignore-formatted --config FILE`",
+            "the file was measured on device {}, but the log is on device {device}. Remove \
+             the file to end this warning",
             choice.device
         )),
-        _ => FlushMethod::from_name(&choice.method).unwrap_or_else(|| {
+        _ => FlushMethod::from_name(&choice.method).or_else(|| {
             not_used(&format!(
                 "the file names the unknown method {:?}",
                 choice.method

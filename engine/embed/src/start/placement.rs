@@ -1,10 +1,13 @@
 //! Assigns the event loops to threads, rings and CPUs.
 
 use crate::loops::background::{Background, Mailbox};
+use crate::loops::flush_tuner::FlushTuner;
 use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
 use crate::loops::raft_loop::{Log, tags};
 use crate::loops::wait::WaitKind;
 use crate::machine::mount::may_block_in_writes;
+use crate::machine::topology::dedicated_cores;
+use crate::machine::write_cache::flushes_for_each_write;
 use crate::start::error::ServerError;
 use crate::thread_group;
 use quorate_config::{Cores, IoEngine, ServerConfig};
@@ -36,10 +39,15 @@ pub(super) struct Placement {
     may_fall_back: bool,
     without: Option<Facility>,
     flush_method: FlushMethod,
+    /// Whether the log writer may replace `flush_method` with a faster one.
+    tunes_flushes: bool,
+    flushes_for_each_write: bool,
     split: bool,
     client_loops: usize,
     pub(super) wait: WaitKind,
-    cpus: Vec<usize>,
+    /// The CPUs reserved for the raft loop, the log writer and each client loop. A loop runs on the
+    /// first of its CPUs, and the others are hardware threads of the same core.
+    cpus: Vec<Vec<usize>>,
     /// Whether submitting a write may block on the disk.
     may_block_in_writes: bool,
 }
@@ -47,7 +55,11 @@ pub(super) struct Placement {
 impl Placement {
     /// Derives the layout from the configuration. With `auto`, the log gets its own thread only on
     /// four or more cores.
-    pub(super) fn of(config: &ServerConfig, engine: Engine, flush_method: FlushMethod) -> Self {
+    pub(super) fn of(
+        config: &ServerConfig,
+        engine: Engine,
+        flush_method: Option<FlushMethod>,
+    ) -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let split = match config.cores {
             Cores::Fused => false,
@@ -64,11 +76,13 @@ impl Placement {
             engine,
             may_fall_back: config.io_engine == IoEngine::Auto,
             without: config.io_uring_without,
-            flush_method,
+            flush_method: flush_method.unwrap_or_default(),
+            tunes_flushes: flush_method.is_none(),
+            flushes_for_each_write: flushes_for_each_write(&config.topic_dir()),
             split,
             client_loops: config.client_loops,
             wait,
-            cpus: config.pin_cpus.clone(),
+            cpus: cpus_of_loops(config, split),
             may_block_in_writes: may_block_in_writes(&config.topic_dir()),
         }
     }
@@ -153,17 +167,17 @@ impl Placement {
         }
     }
 
-    /// Returns the CPUs that the loops are pinned to.
-    pub(super) fn pinned_cpus(&self) -> Vec<usize> {
+    /// Returns the CPUs that all threads other than the pinned loops must avoid.
+    pub(super) fn reserved_cpus(&self) -> Vec<usize> {
         let is_used = |index: &usize| *index < 2 + self.client_loops && (*index != 1 || self.split);
         let used = (0..self.cpus.len()).filter(is_used);
-        used.map(|index| self.cpus[index]).collect()
+        used.flat_map(|index| self.cpus[index].clone()).collect()
     }
 
     /// Pins the calling thread to the `index`-th of the configured CPUs: raft loop, log writer,
     /// client loops, in this order.
     pub(super) fn pin(&self, index: usize) {
-        if let Some(&cpu) = self.cpus.get(index)
+        if let Some(&cpu) = self.cpus.get(index).and_then(|cpus| cpus.first())
             && let Err(error) = quorate_ring::pin_to_cpu(cpu)
         {
             tracing::warn!(
@@ -184,6 +198,9 @@ impl Placement {
         metrics: Arc<LogMetrics>,
         syncs: Arc<Histogram>,
     ) -> Result<Log, ServerError> {
+        let tuner = self
+            .tunes_flushes
+            .then(|| FlushTuner::new(self.flushes_for_each_write));
         if !self.split {
             if self.may_block_in_writes {
                 ring.write_in_workers();
@@ -196,7 +213,7 @@ impl Placement {
             };
             let (method, background) = (self.flush_method, background.clone());
             let driver = LogDriver::new(writer, ring, ops, method, background, metrics);
-            return Ok(Log::Fused(Box::new(driver.timed_in(syncs))));
+            return Ok(Log::Fused(Box::new(driver.timed_in(syncs).tuned(tuner))));
         }
         let reports = Mailbox::new(REPORTS_MAX, ring.waker());
         let (made, waker) = sync_channel(1);
@@ -226,6 +243,7 @@ impl Placement {
                 wait,
             )
             .timed_in(syncs)
+            .tuned(tuner)
             .run();
         })?;
         let waker = waker.recv().map_err(|_| ServerError::Panicked("log"))??;
@@ -237,6 +255,44 @@ impl Placement {
             reports,
         })
     }
+}
+
+/// Returns the CPUs that `quorate.pin.cpus` assigns to each loop.
+fn cpus_of_loops(config: &ServerConfig, split: bool) -> Vec<Vec<usize>> {
+    if !config.pins_automatically() {
+        return config.pin_cpus.iter().map(|cpu| vec![*cpu]).collect();
+    }
+    let loops = 1 + usize::from(split) + config.client_loops;
+    let mut cores = match dedicated_cores(loops) {
+        Ok(cores) => cores,
+        Err(error) => {
+            tracing::warn!(
+                %error,
+                "quorate.pin.cpus=auto cannot read the CPU topology, so no loop is pinned. Mount \
+                 /sys, or list the CPUs in the setting"
+            );
+            return Vec::new();
+        }
+    };
+    let cpus = Vec::from_iter(cores.iter().map(|cpus| cpus[0]));
+    if cpus.len() < loops {
+        tracing::warn!(
+            ?cpus,
+            "quorate.pin.cpus=auto pins only {} of {loops} loops. Each loop needs a physical core \
+             on the same NUMA node, and the other threads need one more. Give the process more CPUs",
+            cpus.len()
+        );
+    } else {
+        tracing::info!(
+            ?cpus,
+            "quorate.pin.cpus=auto pins each loop to its own core"
+        );
+    }
+    if !split && !cores.is_empty() {
+        // The second place belongs to the log writer, which has no thread of its own.
+        cores.insert(1, Vec::new());
+    }
+    cores
 }
 
 /// Starts a thread that lives as long as the node.

@@ -122,7 +122,7 @@ pub(crate) fn run_with(
     let mut shared = Shared::default();
     let guard = open_guard(&config, &shared.problems)?;
     shared.guard = Some(Arc::clone(&guard));
-    let flush_method = flush_probe::choose(&config);
+    let flush_method = flush_probe::fixed_method(&config);
     let locks = Arc::new([
         lock_dir(&config.log_dir)?,
         lock_log_dir(&config.topic_dir())?,
@@ -149,7 +149,7 @@ pub(crate) fn run_with(
         dir = %config.log_dir.display(),
         file_system = %file_system.name,
         io_engine = %engine,
-        flush_method = %flush_method,
+        flush_method = %flush_method.unwrap_or_default(),
         "starting"
     );
     file_system.warn();
@@ -228,7 +228,7 @@ fn random_u64() -> io::Result<u64> {
 struct Node {
     purpose: Purpose,
     engine: Engine,
-    flush_method: FlushMethod,
+    flush_method: Option<FlushMethod>,
     file_system: FileSystem,
     config: ServerConfig,
     meta: Meta,
@@ -411,7 +411,7 @@ impl Node {
         mut process: impl Process,
     ) -> Result<Option<String>, ServerError> {
         let mut placement = Placement::of(&self.config, self.engine, self.flush_method);
-        process.reserve_cpus(&placement.pinned_cpus());
+        process.reserve_cpus(&placement.reserved_cpus());
         let clock = self.clock;
         let now = clock.read();
         let mut ring = placement.open_raft_ring()?;

@@ -2,7 +2,8 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use crate::common::{Finished, QUORATE, TestResult, WAIT_LIMIT, fixed_voter, run, scrape};
+use crate::common::keys::client_of;
+use crate::common::{Finished, QUORATE, TestResult, WAIT_LIMIT, fixed_voter, run, scrape, voter};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::Voters;
 use serde_json::Value;
@@ -92,6 +93,31 @@ fn a_node_flushes_as_it_is_told() -> TestResult {
                 assert_eq!(end, expected_end as i64, "{method}, {placement}");
             }
         }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_started_node_compares_the_methods_unless_one_is_configured() -> TestResult {
+    const GROUPS: i64 = 1_400;
+    for (setting, compares) in [
+        ("quorate.cores=fused", true),
+        ("quorate.cores=split", true),
+        ("log.flush.method=parallel", false),
+    ] {
+        let mut voter = voter().setting(setting).start()?;
+        let client = client_of(&voter).await?;
+        for _ in 0..GROUPS {
+            client.put("key", "value").await?;
+        }
+        voter.stop(1)?;
+        let log = voter.log(1);
+        assert_eq!(
+            log.contains("compared the median latencies"),
+            compares,
+            "{log}"
+        );
+        assert!(stored_end(&voter) > GROUPS);
     }
     Ok(())
 }

@@ -115,6 +115,27 @@ fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
 fn assert_own_cpu(cpu: usize, engine: &str) -> TestResult {
     let settings = format!("quorate.cores=fused\nquorate.pin.cpus={cpu}\nio.engine={engine}");
     let voter = voters(1).setting(settings).start()?;
+    assert_only_raft_runs_on(&voter, cpu)
+}
+
+#[test]
+fn automatic_pinning_reserves_the_cpu_that_it_reports() -> TestResult {
+    let voter = voters(1)
+        .setting("quorate.cores=fused\nquorate.pin.cpus=auto")
+        .start()?;
+    let log = voter.log(1);
+    let reported = log
+        .split_once(" cpus=[")
+        .and_then(|(_, rest)| rest.split_once(']'));
+    match reported.ok_or("the log names no CPUs")?.0 {
+        // The host has only one physical core.
+        "" => assert!(log.contains("pins only 0 of 1 loops"), "{log}"),
+        cpu => assert_only_raft_runs_on(&voter, cpu.parse()?)?,
+    }
+    Ok(())
+}
+
+fn assert_only_raft_runs_on(voter: &Voters, cpu: usize) -> TestResult {
     voter.append("one\n")?;
     let mut on_it = Vec::new();
     for task in fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {

@@ -100,14 +100,15 @@ impl Disk {
     /// A chain is a sequence of linked disk operations that one thread runs in order.
     ///
     /// Fails only if spawning fails and the pool has no thread at all.
-    fn ensure_workers(&mut self, chains: usize) -> io::Result<()> {
+    pub(crate) fn ensure_workers(&mut self, chains: usize) -> io::Result<()> {
         let idle = self.shared.queue().idle;
         let missing = chains.saturating_sub(idle);
         for _ in 0..missing.min(WORKERS_MAX - self.workers.len()) {
             let shared = Arc::clone(&self.shared);
             self.shared.queue().running += 1;
+            let unpin = crate::cpu::unpinning();
             let spawned = thread::Builder::new().name("disk".into()).spawn(move || {
-                crate::cpu::leave_reserved_cpus();
+                unpin();
                 shared.work();
             });
             match spawned {

@@ -1,0 +1,213 @@
+//! Chooses the flush method of a node that has neither a configured nor a stored one.
+//!
+//! A benchmark at startup would delay every start, and would measure a load that the node never
+//! has. Instead, the methods take turns on the log's own write groups during a short *trial*. All
+//! methods are equally durable, so a trial can only cost time, and a method that is clearly slow
+//! leaves the trial after its first block of groups.
+//!
+//! Trials repeat, because the best method depends on the load. They cover too few groups to reach
+//! the 99th percentile of the latency.
+
+use quorate_storage::disk_io::FlushMethod;
+
+/// The number of write groups before the first trial. The first groups compete with startup work.
+const FIRST_TRIAL_AFTER: u32 = 1_000;
+
+/// The number of write groups between two trials.
+const TRIAL_EVERY: u32 = 100_000;
+
+/// The number of consecutive groups that one method writes during a trial.
+const BLOCK_GROUPS: usize = 8;
+
+/// The number of groups that each method writes in a complete trial.
+const SAMPLES: usize = 16 * BLOCK_GROUPS;
+
+/// The candidates. The first is the default, against which the others are compared.
+const METHODS: [FlushMethod; 3] = FlushMethod::DISTINCT;
+
+/// The latencies of one method in the current trial.
+#[derive(Debug)]
+struct Samples {
+    /// The latencies in nanoseconds, sorted after each block.
+    nanos: Vec<u64>,
+    is_dropped: bool,
+    /// The highest median, in percent of the default's, with which this method is chosen.
+    percent_max: u64,
+}
+
+impl Samples {
+    fn percentile(&self, percent: usize) -> u64 {
+        self.nanos[self.nanos.len() * percent / 100]
+    }
+
+    /// Returns whether this method has a clearly lower median latency, and no worse tail.
+    fn beats(&self, default: &Self) -> bool {
+        !self.is_dropped
+            && 100 * self.percentile(50) <= self.percent_max * default.percentile(50)
+            && self.percentile(90) <= default.percentile(90)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct FlushTuner {
+    /// The index in [`METHODS`] of the method for the next group.
+    current: usize,
+    /// The number of groups until the next trial, or 0 during a trial.
+    groups_left: u32,
+    chosen: Option<FlushMethod>,
+    samples: [Samples; METHODS.len()],
+}
+
+impl FlushTuner {
+    /// Creates a tuner. A method must save a tenth of the latency, because smaller gains are noise.
+    ///
+    /// A method that costs more than the default must save half, because the latency of the log
+    /// does not show what it takes from other work. `thread` costs CPU time. `dsync` costs a second
+    /// flush for each group if the disk flushes its cache for each synchronous write.
+    pub(crate) fn new(flushes_for_each_write: bool) -> Self {
+        Self {
+            current: 0,
+            groups_left: FIRST_TRIAL_AFTER,
+            chosen: None,
+            samples: METHODS.map(|method| Samples {
+                nanos: Vec::with_capacity(SAMPLES),
+                is_dropped: false,
+                percent_max: match method {
+                    FlushMethod::Dsync if !flushes_for_each_write => 90,
+                    _ => 50,
+                },
+            }),
+        }
+    }
+
+    /// Records the latency of a write group. Returns the method for the following groups if it may
+    /// have changed.
+    #[inline]
+    pub(crate) fn on_group(&mut self, nanos: u64) -> Option<FlushMethod> {
+        match self.groups_left {
+            0 => self.on_sample(nanos)?,
+            1 => (self.groups_left, self.current) = (0, 0),
+            _ => {
+                self.groups_left -= 1;
+                return None;
+            }
+        }
+        Some(METHODS[self.current])
+    }
+
+    /// Adds a sample to the trial. Returns `None` unless the sample completes a block.
+    fn on_sample(&mut self, nanos: u64) -> Option<()> {
+        let samples = &mut self.samples[self.current];
+        samples.nanos.push(nanos);
+        if !samples.nanos.len().is_multiple_of(BLOCK_GROUPS) {
+            return None;
+        }
+        samples.nanos.sort_unstable();
+        let median = samples.percentile(50);
+        self.samples[self.current].is_dropped = 2 * median > 3 * self.samples[0].percentile(50);
+        match (self.current + 1..METHODS.len()).find(|next| !self.samples[*next].is_dropped) {
+            Some(next) => self.current = next,
+            None if self.samples[0].nanos.len() < SAMPLES => self.current = 0,
+            None => self.finish_trial(),
+        }
+        Some(())
+    }
+
+    fn finish_trial(&mut self) {
+        let samples = &self.samples;
+        self.current = (1..METHODS.len())
+            .filter(|index| samples[*index].beats(&samples[0]))
+            .min_by_key(|index| samples[*index].percentile(50))
+            .unwrap_or(0);
+        let method = METHODS[self.current];
+        if self.chosen.replace(method) != Some(method) {
+            let [parallel_us, dsync_us, thread_us] =
+                samples.each_ref().map(|one| one.percentile(50) / 1000);
+            tracing::info!(
+                flush_method = %method,
+                parallel_us,
+                dsync_us,
+                thread_us,
+                "compared the median latencies of the flush methods"
+            );
+        }
+        for samples in &mut self.samples {
+            samples.nanos.clear();
+            samples.is_dropped = false;
+        }
+        self.groups_left = TRIAL_EVERY;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use FlushMethod::{Dsync, Parallel, Thread};
+
+    /// Writes `groups` groups whose latency depends on the method and the group's number. Returns
+    /// the method of each group.
+    fn write(
+        tuner: &mut FlushTuner,
+        groups: u32,
+        latency: impl Fn(FlushMethod, u32) -> u64,
+    ) -> Vec<FlushMethod> {
+        let mut method = METHODS[tuner.current];
+        let write_group = |number| {
+            let used = method;
+            method = tuner.on_group(latency(used, number)).unwrap_or(used);
+            used
+        };
+        (0..groups).map(write_group).collect()
+    }
+
+    fn disk(dsync: u64, thread: u64) -> impl Fn(FlushMethod, u32) -> u64 {
+        move |method, _| match method {
+            Dsync => dsync,
+            Thread => thread,
+            _ => 100,
+        }
+    }
+
+    #[test]
+    fn only_a_clearly_faster_method_replaces_the_default() {
+        for (dsync, thread, expected) in [(95, 60, Parallel), (80, 60, Dsync), (60, 40, Thread)] {
+            let used = write(&mut FlushTuner::new(false), 2_000, disk(dsync, thread));
+            assert!(used[..1_000].iter().all(|method| *method == Parallel));
+            assert!(used[1_400..].iter().all(|method| *method == expected));
+        }
+    }
+
+    #[test]
+    fn dsync_must_halve_the_latency_where_it_doubles_the_flushes() {
+        for (dsync, expected) in [(60, Parallel), (45, Dsync)] {
+            let used = write(&mut FlushTuner::new(true), 2_000, disk(dsync, 100));
+            assert_eq!(used.last(), Some(&expected));
+        }
+    }
+
+    #[test]
+    fn a_slow_method_writes_only_one_block() {
+        let used = write(&mut FlushTuner::new(false), 50_000, disk(3_000, 100));
+        let slow = used.iter().filter(|method| **method == Dsync);
+        assert_eq!(slow.count(), BLOCK_GROUPS);
+    }
+
+    #[test]
+    fn a_method_with_a_worse_tail_is_not_chosen() {
+        let latency = |method, number: u32| match method {
+            Dsync if number.is_multiple_of(4) => 900,
+            Dsync => 50,
+            _ => 100,
+        };
+        let used = write(&mut FlushTuner::new(false), 2_000, latency);
+        assert_eq!(used.last(), Some(&Parallel));
+    }
+
+    #[test]
+    fn a_later_trial_follows_a_change_of_the_disk() {
+        let mut tuner = FlushTuner::new(false);
+        assert_eq!(write(&mut tuner, 2_000, disk(50, 900)).last(), Some(&Dsync));
+        let used = write(&mut tuner, TRIAL_EVERY, disk(900, 50));
+        assert_eq!(used.last(), Some(&Thread));
+    }
+}
