@@ -403,6 +403,40 @@ fn a_new_node_that_admits_anyone_stops_and_remembers_the_certificates_of_its_quo
 }
 
 #[test]
+fn a_new_node_with_an_open_peer_port_stops_even_if_it_also_lacks_the_authorizer() -> TestResult {
+    let (mut nodes, _files, config) = with_certificates()?;
+    nodes.stop(1);
+    nodes.start_with(
+        1,
+        &[
+            "--config",
+            &config,
+            "--set",
+            AUTHORIZER.trim(),
+            "--set",
+            "super.users=User:CN=n1",
+        ],
+    );
+    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    let open = "listener.name.controller.ssl.client.auth=none";
+    let flags = [
+        "--config",
+        &config,
+        "--set",
+        open,
+        "--join",
+        &leader,
+        "--listen-peers",
+        &own,
+    ];
+    assert_refused(
+        &nodes.refused(2, &flags),
+        &["node 1 requires authentication of nodes"],
+    );
+    Ok(())
+}
+
+#[test]
 fn an_unchanged_node_restarts_after_a_voter_has_closed_its_last_open_listener() -> TestResult {
     let (mut nodes, files, config) = with_certificates()?;
     let client = files.path().join("client").display().to_string();

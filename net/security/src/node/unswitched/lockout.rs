@@ -67,7 +67,8 @@ impl Guard {
     pub(in crate::node) fn check_demanded(&self) -> Result<(), SecurityError> {
         let seen = self.seen();
         match seen.lockout_status {
-            LockoutStatus::Unauthenticated(voter) => seen
+            // Refusing clients does not suffice if the controller listener admits anyone.
+            LockoutStatus::Unauthenticated(voter) | LockoutStatus::Unguarded(voter) => seen
                 .demanded
                 .check(&self.settings, &format!("node {voter} requires")),
             _ => Ok(()),
