@@ -38,6 +38,12 @@ const FRAME_BYTES: usize = 256;
 /// The size of a response, which holds only the frame's sequence number.
 const RESPONSE_BYTES: usize = 8;
 
+/// The time for which the client runs before latencies are recorded.
+const WARM_UP: Duration = Duration::from_millis(200);
+
+/// The maximum time to wait for a response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Duration of each measurement

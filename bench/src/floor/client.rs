@@ -1,19 +1,13 @@
 //! The client of the `floor` benchmark, which sends one frame at a time and times each response.
 
 use super::way::Way;
-use super::{FRAME_BYTES, RESPONSE_BYTES, open_loop};
+use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP, open_loop};
 use crate::latency::Latencies;
 use std::error::Error;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
-
-/// The time for which the client runs before latencies are recorded.
-pub(super) const WARM_UP: Duration = Duration::from_millis(200);
-
-/// The maximum time to wait for a response.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Commits against the leader at `address` for `duration`, in an open loop if `rate` is given.
 pub(crate) fn measure(

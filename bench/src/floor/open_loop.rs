@@ -1,8 +1,7 @@
 //! The open-loop client of the `floor` benchmark. It sends frames on a fixed schedule, and measures
 //! each latency from the scheduled time, so a stall counts for every commit that it delays.
 
-use super::client::{TIMEOUT, WARM_UP};
-use super::{FRAME_BYTES, RESPONSE_BYTES};
+use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP};
 use crate::latency::Latencies;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::thread::set_current_timer_slack;

@@ -1,6 +1,6 @@
 //! Finds out from sysfs what a synchronous write costs on a disk.
 
-use crate::start::flush_probe::device_of;
+use rustix::fs::{major, minor, stat};
 use std::fs;
 use std::path::Path;
 
@@ -8,9 +8,11 @@ use std::path::Path;
 /// is so unless the disk has no such cache or can bypass it (FUA). An unknown disk counts as
 /// flushing.
 pub(crate) fn flushes_for_each_write(dir: &Path) -> bool {
-    device_of(dir).map_or(true, |device| {
-        device_flushes(&Path::new("/sys/dev/block").join(device))
-    })
+    let Ok(device) = stat(dir).map(|stat| stat.st_dev) else {
+        return true;
+    };
+    let path = format!("/sys/dev/block/{}:{}", major(device), minor(device));
+    device_flushes(Path::new(&path))
 }
 
 fn device_flushes(device: &Path) -> bool {

@@ -279,7 +279,7 @@ fn cpus_of_loops(config: &ServerConfig, split: bool) -> Vec<Vec<usize>> {
         tracing::warn!(
             ?cpus,
             "quorate.pin.cpus=auto pins only {} of {loops} loops. Each loop needs a physical core \
-             on the same NUMA node, and the other threads need one more. Give the process more CPUs",
+             on the same NUMA node, and the other threads need one more. Allow more CPUs",
             cpus.len()
         );
     } else {
