@@ -250,15 +250,24 @@ pub struct CleanupReport {
     /// The offset up to which the sender has compacted its log. It serves no record that is
     /// superseded below this offset.
     pub compacted_end: Offset,
+    /// The offset below which retention has removed the sender's records, if the sender reports it.
+    /// The value is [`Self::REMOVING`] while that offset may still rise.
+    #[doc(hidden)]
+    pub removed_end: Option<Offset>,
 }
 
 impl CleanupReport {
+    /// The `removed_end` of a replica that is still finishing a removal which it began as leader.
+    #[doc(hidden)]
+    pub const REMOVING: Offset = Offset(-2);
+
     /// Creates a report from a wall-clock time and a compacted offset.
     #[must_use]
     pub fn new(wall_ms: i64, compacted_end: Offset) -> Self {
         Self {
             wall_ms,
             compacted_end,
+            removed_end: None,
         }
     }
 }

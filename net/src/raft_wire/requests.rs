@@ -222,8 +222,11 @@ fn fetch_request(identity: &Identity, request: &fetch::FetchRequest) -> Result<R
         max_bytes: request.max_bytes.min(FETCH_BYTES_MAX),
         high_watermark,
         wants_lag: partition.wants_lag,
-        cleanup: (partition.compacted_end.0 >= 0)
-            .then(|| CleanupReport::new(partition.wall_ms, partition.compacted_end)),
+        cleanup: (partition.compacted_end.0 >= 0).then(|| {
+            let mut report = CleanupReport::new(partition.wall_ms, partition.compacted_end);
+            report.removed_end = Some(partition.log_start_offset).filter(|end| end.0 != -1);
+            report
+        }),
         session: (partition.pipeline_session != 0).then_some(FetchSession {
             id: partition.pipeline_session,
             answers: partition.session_answers.unsigned_abs(),
@@ -481,6 +484,10 @@ fn fetch_to_wire(identity: &Identity, request: &FetchRequest) -> fetch::FetchReq
                 replica_directory_id: request.replica.directory_id,
                 high_watermark: request.high_watermark.unwrap_or(Offset(i64::MAX)),
                 wants_lag: request.wants_lag,
+                log_start_offset: request
+                    .cleanup
+                    .and_then(|said| said.removed_end)
+                    .unwrap_or(Offset(-1)),
                 wall_ms: request.cleanup.map_or(0, |said| said.wall_ms),
                 compacted_end: request
                     .cleanup

@@ -91,7 +91,11 @@ fn fetch() -> Request {
         max_bytes: 1000,
         high_watermark: Some(Offset(3)),
         wants_lag: true,
-        cleanup: Some(quorate_raft::CleanupReport::new(77, Offset(4))),
+        cleanup: Some({
+            let mut report = quorate_raft::CleanupReport::new(77, Offset(4));
+            report.removed_end = Some(Offset(3));
+            report
+        }),
         session: Some(FetchSession { id: 77, answers: 3 }),
         trouble: DiskTrouble {
             is_full: true,

@@ -3,7 +3,8 @@
 
 use crate::message::{CleanupProgress, CleanupReport};
 use crate::raft::{Raft, State};
-use crate::types::Instant;
+use crate::types::{Instant, NodeId, Offset};
+use alloc::vec::Vec;
 
 #[doc(hidden)]
 impl Raft {
@@ -25,5 +26,30 @@ impl Raft {
         };
         let voters = voters.into_iter().flatten();
         voters.filter_map(|voter| voter.cleanup)
+    }
+
+    /// Returns the voters that keep this leader from knowing that retention ends at `removed_end`
+    /// under every later leader too.
+    ///
+    /// Each voter must have fetched once, because it may have removed more as an earlier leader. A
+    /// majority must have repeated the removal, so that a later leader learns of it.
+    #[must_use]
+    pub fn voters_unsettled_in_retention(&self, removed_end: Offset) -> Vec<NodeId> {
+        let State::Leader(leader) = &self.state else {
+            return Vec::new();
+        };
+        let (mut unknown, mut behind) = (Vec::new(), Vec::new());
+        for voter in leader.voters.values() {
+            let reported = voter.cleanup.and_then(|(_, report)| report.removed_end);
+            if voter.last_fetch.is_none() || reported == Some(CleanupReport::REMOVING) {
+                unknown.push(voter.key.id);
+            } else if reported.is_some_and(|end| end < removed_end) {
+                behind.push(voter.key.id);
+            }
+        }
+        if self.voters().len() - behind.len() < self.voters().majority() {
+            unknown.append(&mut behind);
+        }
+        unknown
     }
 }

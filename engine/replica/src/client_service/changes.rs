@@ -350,6 +350,7 @@ impl Changes {
                     .push(change.respond(Err(Refusal::new(error, message))));
             }
             let written = check_promotion(cx, &change.kind).and_then(|()| {
+                check_retention(cx, &change.kind)?;
                 carry_out(cx.now, cx.replica, &change.kind)
                     .map_err(|error| refusal(cx.now, cx.replica, &change.kind, error))
             });
@@ -422,6 +423,25 @@ fn check_promotion(cx: &Context, kind: &ChangeKind) -> Result<(), (Refusal, bool
             Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message),
             true,
         ));
+    }
+    Ok(())
+}
+
+/// Makes a change of the log's settings wait while the voters may differ in what they have removed.
+fn check_retention(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
+    if let ChangeKind::Policy { changes, .. } = kind
+        && let Ok((policy, settings)) = with_changes(cx.replica, changes)
+        && let awaited = cx
+            .replica
+            .awaited_for_retention(cx.now, policy, settings.conditions)
+        && !awaited.is_empty()
+    {
+        let message = format!(
+            "these voters have not confirmed which records retention has removed: {}. Start or \
+             remove them, and try again",
+            named(&awaited)
+        );
+        return Err((Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message), true));
     }
     Ok(())
 }

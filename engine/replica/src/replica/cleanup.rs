@@ -17,15 +17,14 @@
 //! Records that all voters have hidden stay hidden under any later policy, because their tombstones
 //! may be gone. A node that was offline compacts that far before it serves those offsets.
 
+mod reports;
+
 use super::Replica;
 use super::cleanup_mutant::CleanupMutant;
 use super::clock_check::{ClockCheck, ClockWarning, SteadyClock};
 use crate::now::Now;
-use crate::work::Work;
 use quorate_format::{Cleanup, CleanupPolicy, filler_batch};
-use quorate_raft::{
-    CleanupProgress, CleanupReport, Epoch, Instant, Offset, Peer, Request, RequestId, Role,
-};
+use quorate_raft::{CleanupProgress, Epoch, Instant, Offset, Role};
 use quorate_storage::{Ages, SnapshotInfo, SnapshotPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,7 +72,7 @@ pub(super) struct Cleaner {
     next_compacted_end: Option<(Offset, Instant)>,
     /// The offset below which all voters serve only compacted records, as reported by a leader.
     leader_compacted_end: Offset,
-    /// The highest earliest-available offset that a leader has reported.
+    /// The highest earliest-available offset that another voter has reported.
     leader_earliest: Offset,
     /// The value of [`Self::hidden_by_voters`] that was last submitted for storage.
     stored_hidden_end: Offset,
@@ -84,8 +83,9 @@ pub(super) struct Cleaner {
     searched_at: Option<Instant>,
     /// The policy that the latest snapshot plan is based on, and the flag that cancels the plan.
     planned: Option<(CleanupPolicy, Arc<AtomicBool>)>,
-    /// Whether the latest snapshot plan was made under `cleanup.policy=delete`.
+    /// Whether the latest snapshot plan removes records by this replica's own decision.
     plans_retention: bool,
+    retention_paused_until: Instant,
     pub(super) mutant: Option<CleanupMutant>,
 }
 
@@ -141,19 +141,6 @@ fn age_limit_ms(policy: &CleanupPolicy) -> Option<u64> {
 }
 
 impl Replica {
-    // ---- Reports between replicas ----
-
-    /// Sends a request to a peer. If cleanup is enabled, attaches this follower's cleanup report to
-    /// a Fetch.
-    pub(super) fn send(&mut self, now: Now, to: Peer, id: RequestId, mut request: Request) {
-        if let Request::Fetch(fetch) = &mut request
-            && self.cleanup_policy().cleanup != Cleanup::Keep
-        {
-            fetch.cleanup = Some(CleanupReport::new(now.wall_ms, self.reported_end()));
-        }
-        self.emit(Work::Send(to, id, request));
-    }
-
     /// Returns the cleanup progress announced by the current leader, which may be this replica.
     pub(super) fn cleanup_progress(&self) -> Option<CleanupProgress> {
         let decided = self.cleaner.decided;
@@ -204,20 +191,6 @@ impl Replica {
         self.cleanup_policy().cleanup != Cleanup::Keep
             || self.awaits_compaction(Offset(0))
             || self.lags_in_retention()
-    }
-
-    /// Returns whether this replica still has records that a leader has removed.
-    pub(super) fn lags_in_retention(&self) -> bool {
-        self.cleaner.leader_earliest > self.snapshot_start()
-    }
-
-    /// Makes each follower that fetches the next record also learn what retention has removed.
-    /// Returns `false` if this leader is still removing records.
-    pub(super) fn announce_retention(&mut self, now: Now) -> bool {
-        if self.raft.role() == Role::Leader {
-            self.decide_as_leader(now, &self.cleanup_policy());
-        }
-        !(self.cleaner.plans_retention && self.snapshots.is_making())
     }
 
     /// Returns the earliest offset for ListOffsets, which is `end` if retention has removed all
@@ -383,11 +356,13 @@ impl Replica {
             let keep = CleanupPolicy::default();
             let plan = self.new_plan(keep, committed, now.wall_ms);
             self.cleaner.stored_hidden_end = self.cleaner.ages.compacted.newest();
+            self.cleaner.plans_retention = false;
             return Some(plan.storing(self.cleaner.ages.clone()));
         }
         let decides = self.raft.role() == Role::Leader
             || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
         let following = self.plan_to_follow(now, policy, committed);
+        let is_following = following.is_some();
         let plan = following.or_else(|| match policy.cleanup {
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
             Cleanup::Delete if decides => (self.plan_retention(now, policy, committed))
@@ -395,7 +370,8 @@ impl Replica {
             Cleanup::Keep | Cleanup::Delete => self.plan_catch_up(now, policy, committed),
         })?;
         self.cleaner.planned = Some((policy, plan.stop_switch()));
-        self.cleaner.plans_retention = policy.cleanup == Cleanup::Delete;
+        self.cleaner.plans_retention =
+            policy.cleanup == Cleanup::Delete && decides && !is_following;
         Some(plan)
     }
 
@@ -519,7 +495,7 @@ impl Replica {
         if self.raft.role() != Role::Leader {
             // Reachable only with the `FollowerExpires` mutant.
             clock = ClockCheck::Agreed(now.wall_ms);
-        } else if !self.is_current(now) {
+        } else if !self.is_current(now) || now.instant < self.cleaner.retention_paused_until {
             return None;
         }
         let ages = &self.cleaner.ages;

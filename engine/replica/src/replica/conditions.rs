@@ -89,10 +89,6 @@ impl Replica {
         if changes_policy && !self.raft.has_voters_in_log() {
             return self.change_policy(now, policy);
         }
-        // Every later leader must serve the same keys as this one.
-        if settings.conditions == Conditions::On && !self.announce_retention(now) {
-            return Err(VoterChangeError::NotReady);
-        }
         self.prepare_log_version(now, CONDITIONS_IN_LOG)?;
         if changes_policy {
             self.change_policy(now, policy)?;

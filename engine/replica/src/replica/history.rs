@@ -20,6 +20,9 @@ impl Replica {
         let outputs = &mut self.outputs;
         self.raft
             .on_stamped_request(now.instant, token, sender, stamp, request, outputs);
+        if matches!(request, Request::Fetch(fetch) if fetch.cleanup.is_some()) {
+            self.adopt_reported_retention();
+        }
         self.process_outputs(now);
     }
 

@@ -4,6 +4,7 @@ mod quorum;
 
 use super::CleanupMutant;
 use crate::replica::CommittedRead;
+use quorate_format::{CleanupPolicy, Conditions};
 use quorate_raft::Offset;
 use quorum::{Quorum, Seen};
 
@@ -220,6 +221,39 @@ fn snapshot_for_a_policy_stops_when_that_is_replaced() {
     quorum.nodes[leader].holds_snapshots = false;
     quorum.pass(2_000);
     assert_eq!(quorum.read(None).len(), 40);
+}
+
+#[test]
+fn keys_wait_for_a_leader_that_removed_records_without_telling_its_followers() {
+    let mut quorum = Quorum::new(DELETE);
+    fill(&mut quorum);
+    let first = quorum.leader();
+    // The responses of such a node omit its removals, as if it had crashed before the next one.
+    quorum.nodes[first].is_old = true;
+    quorum.nodes[first].holds_trims = true;
+    quorum.pass(65_000);
+    let removed_end = earliest(&mut quorum, first);
+    quorum.set(&["cleanup.policy=keep"]);
+    quorum.kill(first);
+    let second = quorum.leader();
+    quorum.pass(2_000);
+    assert!(earliest(&mut quorum, second) < removed_end);
+    let awaited = |quorum: &mut Quorum| {
+        let now = quorum.now(second);
+        quorum
+            .replica(second)
+            .awaited_for_retention(now, CleanupPolicy::default(), Conditions::On)
+    };
+    assert_eq!(awaited(&mut quorum).len(), 1);
+
+    quorum.nodes[first].is_old = false;
+    quorum.start(first);
+    quorum.pass(5_000);
+    assert_eq!(quorum.leader(), second);
+    assert!(awaited(&mut quorum).is_empty());
+    for node in 0..3 {
+        assert_eq!(earliest(&mut quorum, node), removed_end, "node {node}");
+    }
 }
 
 fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMutant>) -> bool {

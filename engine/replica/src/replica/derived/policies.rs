@@ -1,6 +1,6 @@
 //! Tracks the history of the log's cleanup policy.
 
-use quorate_format::CleanupPolicy;
+use quorate_format::{Cleanup, CleanupPolicy};
 use quorate_raft::Offset;
 use quorate_storage::LoggedSet;
 
@@ -20,6 +20,14 @@ impl Policies {
         let newest = count.checked_sub(1).map(|at| self.0[at].1);
         newest.unwrap_or_default()
     }
+
+    /// Returns whether any of the known policies enables retention.
+    pub(crate) fn include_retention(&self) -> bool {
+        self.0
+            .iter()
+            .any(|(_, policy)| policy.cleanup == Cleanup::Delete)
+    }
+
     /// Returns an offset since which `cleanup.policy` is known to have had its current value.
     pub(crate) fn cleanup_since(&self) -> Offset {
         let present = self.newest().unwrap_or_default().cleanup;
