@@ -3,14 +3,20 @@
 
 /// Reads an unsigned varint and advances `bytes`. Returns `None` if the varint is truncated or
 /// exceeds 64 bits.
+#[inline(always)]
 pub(crate) fn take_unsigned(bytes: &mut &[u8]) -> Option<u64> {
-    // Nearly every number in a record is this small.
-    if let Some((&byte, rest)) = bytes.split_first()
-        && byte < 0x80
-    {
-        *bytes = rest;
-        return Some(byte.into());
-    }
+    // Nearly every number in a record has one byte, and most lengths have at most two.
+    let (value, rest) = match *bytes {
+        [only @ ..0x80, rest @ ..] => (u64::from(*only), rest),
+        [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+        _ => return take_long(bytes),
+    };
+    *bytes = rest;
+    Some(value)
+}
+
+#[inline(never)]
+fn take_long(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0_u64;
     for (index, &byte) in bytes.iter().enumerate().take(10) {
         let bits = u64::from(byte & 0x7f);
