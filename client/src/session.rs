@@ -33,8 +33,8 @@ pub(crate) struct FetchSpec {
     pub(crate) from: Offset,
     pub(crate) max_wait_ms: i32,
     pub(crate) max_bytes: i32,
-    /// For a list or watch, the offset from which the reader needs every tombstone. It can be above
-    /// `from`, because a list never receives the values that earlier tombstones have deleted.
+    /// The offset from which a list or watch needs every tombstone. It can be above `from`,
+    /// because a list never receives the values that earlier tombstones have deleted.
     pub(crate) tombstones_from: Option<Offset>,
     pub(crate) filter: KeyFilter,
 }

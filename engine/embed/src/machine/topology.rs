@@ -26,10 +26,14 @@ struct Core {
 /// # Errors
 /// Fails if the kernel does not show its topology.
 pub(crate) fn dedicated_cores(loops: usize) -> io::Result<Vec<Vec<usize>>> {
-    let affinity = sched_getaffinity(None)?;
-    let allowed = (0..CpuSet::MAX_CPU).filter(|cpu| affinity.is_set(*cpu));
-    let cores = read_cores(Path::new("/sys/devices/system/cpu"), allowed)?;
+    let cores = read_cores(Path::new("/sys/devices/system/cpu"), allowed_cpus()?)?;
     Ok(pick(cores, loops))
+}
+
+/// Returns the CPUs that the calling thread may use, in ascending order.
+pub(crate) fn allowed_cpus() -> io::Result<impl Iterator<Item = usize>> {
+    let affinity = sched_getaffinity(None)?;
+    Ok((0..CpuSet::MAX_CPU).filter(move |cpu| affinity.is_set(*cpu)))
 }
 
 fn read_cores(root: &Path, allowed: impl Iterator<Item = usize>) -> io::Result<Vec<Core>> {

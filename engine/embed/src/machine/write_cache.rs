@@ -1,18 +1,22 @@
 //! Finds out from sysfs what a synchronous write costs on a disk.
 
 use rustix::fs::{major, minor, stat};
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
 /// Returns whether each synchronous write in `dir` makes the disk flush its whole write cache. That
 /// is so unless the disk has no such cache or can bypass it (FUA). An unknown disk counts as
 /// flushing.
 pub(crate) fn flushes_for_each_write(dir: &Path) -> bool {
-    let Ok(device) = stat(dir).map(|stat| stat.st_dev) else {
-        return true;
-    };
-    let path = format!("/sys/dev/block/{}:{}", major(device), minor(device));
-    device_flushes(Path::new(&path))
+    device_number(dir).map_or(true, |number| {
+        device_flushes(&Path::new("/sys/dev/block").join(number))
+    })
+}
+
+/// Returns the device that holds `dir`, as `MAJOR:MINOR`.
+pub(crate) fn device_number(dir: &Path) -> io::Result<String> {
+    let device = stat(dir)?.st_dev;
+    Ok(format!("{}:{}", major(device), minor(device)))
 }
 
 fn device_flushes(device: &Path) -> bool {

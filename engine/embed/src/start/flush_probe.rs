@@ -9,15 +9,15 @@
 //! stored choice measures its own write groups instead (`loops/flush_tuner.rs`).
 
 use crate::loops::lone_log::{LoneLog, LoneLogError};
+use crate::machine::topology::allowed_cpus;
+use crate::machine::write_cache::device_number;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::write_durably;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_ring::{Engine, pin_to_cpu};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{LogConfig, ProducerLimits};
-use rustix::thread::{CpuSet, sched_getaffinity};
 use serde::{Deserialize, Serialize};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -181,10 +181,7 @@ pub fn write(dir: &Path, choice: &Choice) -> Result<(), ProbeError> {
 /// # Errors
 /// Returns any file system error.
 pub fn device_of(dir: &Path) -> Result<String, ProbeError> {
-    let stat = fs::metadata(dir).map_err(failed("read the device of", dir))?;
-    let device = stat.dev();
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
-    Ok(format!("{major}:{minor}"))
+    device_number(dir).map_err(failed("read the device of", dir))
 }
 
 /// Benchmarks all flush methods in `dir` and picks one. The idle and busy phases each last for
@@ -344,11 +341,7 @@ impl Busy {
     fn start() -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let cpus = thread::available_parallelism().map_or(1, usize::from);
-        let allowed = sched_getaffinity(None).unwrap_or_default();
-        for cpu in (0..CpuSet::MAX_CPU)
-            .filter(|cpu| allowed.is_set(*cpu))
-            .take(cpus)
-        {
+        for cpu in allowed_cpus().into_iter().flatten().take(cpus) {
             let stop = Arc::clone(&stop);
             thread::spawn(move || {
                 // If it can't be pinned the scheduler spreads them out by itself.
