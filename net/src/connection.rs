@@ -535,6 +535,11 @@ impl Connection {
         }
     }
 
+    /// Queues bytes of another protocol, after which the connection must be closed.
+    pub(crate) fn send_raw(&mut self, bytes: &[u8]) {
+        self.output.extend_from_slice(bytes);
+    }
+
     /// Takes the next bytes to send. Send buffers in order, then pass them to
     /// [`Connection::recycle`].
     pub fn take_output(&mut self) -> Option<Vec<u8>> {

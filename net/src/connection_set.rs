@@ -16,6 +16,7 @@
 mod budget;
 mod delivery;
 pub mod descriptors;
+mod http_pages;
 #[cfg(test)]
 mod one_client;
 mod open;
@@ -31,6 +32,7 @@ mod waits;
 mod warnings;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
+pub use http_pages::HttpPages;
 use open::{Admission, Editor, Entry, Open};
 pub use origin::{ConnectionId, Origin};
 
@@ -146,6 +148,7 @@ pub struct ConnectionSet {
     sent_bytes: u64,
     warnings: Warnings,
     waits: waits::Waits,
+    http_pages: HttpPages,
 }
 
 impl ConnectionSet {
@@ -169,6 +172,7 @@ impl ConnectionSet {
             listeners,
             gates,
             editor: None,
+            http_pages: HttpPages::default(),
             slots: Vec::new(),
             free: Vec::new(),
             open: 0,
@@ -457,9 +461,12 @@ impl ConnectionSet {
                 Err(ConnectionError::Login(error)) => self.refuse_login(index, error),
                 Err(error) => {
                     *last = LastRequest::default();
-                    self.warnings.broken(self.now, &*open.socket, &error);
-                    self.stats.broken += 1;
-                    self.close(index);
+                    let socket = Arc::clone(&open.socket);
+                    if !self.serve_http(index, &error) {
+                        self.warnings.broken(self.now, &*socket, &error);
+                        self.stats.broken += 1;
+                        self.close(index);
+                    }
                 }
             }
         }

@@ -93,6 +93,7 @@ pub use tools::backup::{
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
 pub use tools::fresh_start::{GapRule, OFFSET_GAP};
+pub use tools::live_copy::trim_live_copy;
 pub use tools::recover::Survivor;
 pub use tools::remains::Remains;
 pub use tools::restore::{Restore, copy_over_gap, is_left_by_restore};

@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod checkpoint;
 pub(crate) mod dump;
 pub(crate) mod fresh_start;
+pub(crate) mod live_copy;
 pub(crate) mod recover;
 pub(crate) mod remains;
 pub(crate) mod restore;

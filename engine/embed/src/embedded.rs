@@ -10,6 +10,7 @@ mod directory;
 mod free_port;
 mod lifecycle;
 pub(crate) mod node;
-pub(crate) mod recovery;
+pub(crate) mod peer_probe;
+mod recovery;
 pub(crate) mod test_quorum;
 mod threads;

@@ -20,7 +20,7 @@ pub use embedded::backup::write_backup;
 pub use embedded::config::Config;
 pub use embedded::node::Node;
 #[doc(hidden)]
-pub use embedded::recovery::accepts_connections;
+pub use embedded::peer_probe::accepts_connections;
 pub use embedded::test_quorum::TestQuorum;
 pub use machine::cgroup::memory_limit;
 pub use machine::file_system::FileSystem;
@@ -39,3 +39,5 @@ pub use quorate_state::{
     Applied, Committed, Error, Fault, Health, Peer, Pending, Proposal, Record, Save, Snapshot,
     StateMachine, Status,
 };
+#[doc(hidden)]
+pub use quorate_storage::trim_live_copy;

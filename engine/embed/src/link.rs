@@ -3,7 +3,9 @@
 use crate::machine::file_system::FileSystem;
 use crate::process::Controls;
 use crossbeam_queue::{ArrayQueue, SegQueue};
+use quorate_net::connection_set::HttpPages;
 use quorate_observe::admin::Pages;
+use quorate_raft::Peer;
 use quorate_security::Guard;
 use quorate_state::driver::{Call, Order, Progress, Promise, Report, Spec};
 use std::sync::atomic::AtomicBool;
@@ -27,6 +29,9 @@ pub(crate) struct Link {
     pub guard: OnceLock<Arc<Guard>>,
     pub file_system: OnceLock<FileSystem>,
     pub pages: OnceLock<Weak<Pages>>,
+    pub peer_pages: OnceLock<HttpPages>,
+    /// Observers to which this leader should announce itself.
+    pub invitations: ArrayQueue<Peer>,
 }
 
 impl Link {
@@ -43,6 +48,8 @@ impl Link {
             guard: OnceLock::new(),
             file_system: OnceLock::new(),
             pages: OnceLock::new(),
+            peer_pages: OnceLock::new(),
+            invitations: ArrayQueue::new(16),
         })
     }
 

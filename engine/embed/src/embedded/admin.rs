@@ -107,6 +107,26 @@ impl<S: StateMachine> Node<S> {
         })
     }
 
+    /// Announces this leader once to the observer `id` at `address`, which may know none of the
+    /// current voters. Nothing reports whether the announcement has arrived.
+    #[doc(hidden)]
+    pub fn invite(&self, id: i32, address: &str) {
+        let link = &self.handle.runner.link;
+        if let Ok(endpoint) = quorate_config::parse_remote(address) {
+            link.invitations
+                .force_push(quorate_raft::Peer { id, endpoint });
+            link.wake_loop();
+        }
+    }
+
+    /// Replaces the JSON documents that the controller listener serves over HTTP, by their paths.
+    #[doc(hidden)]
+    pub fn publish_peer_pages(&self, pages: Vec<(&'static str, String)>) {
+        if let Some(published) = self.handle.runner.link.peer_pages.get() {
+            published.publish(pages);
+        }
+    }
+
     /// Runs `call` on its own thread. `if_stopped` builds the error to return if shutdown
     /// interrupts the call.
     fn run<T: Send + 'static>(

@@ -2,6 +2,7 @@
 
 use super::directory::IfEmpty;
 use super::free_port::FreePort;
+use super::recovery::Recovery;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remote};
 use quorate_state::Error;
@@ -26,6 +27,7 @@ pub struct Config {
     fault: Option<String>,
     if_empty: IfEmpty,
     recovers: bool,
+    recovery: Recovery,
     /// The node id and host of a sole voter that was configured with port 0.
     needs_port: Option<(i32, String)>,
     /// Whether all voter ports were freshly assigned by the operating system.
@@ -36,7 +38,7 @@ pub struct Config {
 pub(super) struct Setup {
     pub server: ServerConfig,
     pub if_empty: IfEmpty,
-    pub recovers: bool,
+    pub recovers: Option<Recovery>,
     pub has_new_addresses: bool,
     /// The ephemeral port reserved for this run.
     pub reserved: Option<FreePort>,
@@ -152,13 +154,28 @@ impl Config {
     /// if the majority is permanently lost: **records that this node lacks are lost.** The state
     /// machine then receives [`on_backup_restored`](crate::StateMachine::on_backup_restored).
     ///
-    /// Startup fails while another voter accepts connections. Has no effect on an empty directory,
-    /// or if the node is already the only voter.
+    /// Startup fails while another voter responds or keeps a connection open. Has no effect on an
+    /// empty directory, or if the node is already the only voter.
     pub fn recover_alone(self) -> Self {
         Self {
             recovers: true,
             ..self
         }
+    }
+
+    /// Lets [`recover_alone`](Self::recover_alone) proceed although another program responds at the
+    /// address of a lost voter. **If that voter still runs, there can be two quorums.**
+    pub fn assume_stopped(mut self) -> Self {
+        self.recovery.assumes_stopped = true;
+        self
+    }
+
+    /// Like [`recover_alone`](Self::recover_alone), but begins a new history even if the log names
+    /// no other voter. Voters that joined after the directory was copied then reject this node.
+    #[doc(hidden)]
+    pub fn recover_copy(mut self) -> Self {
+        self.recovery.is_copy = true;
+        self.recover_alone()
     }
 
     fn of(file: Option<PathBuf>, fault: Option<String>) -> Self {
@@ -167,6 +184,7 @@ impl Config {
             fault,
             if_empty: IfEmpty::Refuse,
             recovers: false,
+            recovery: Recovery::default(),
             needs_port: None,
             has_new_addresses: false,
         }
@@ -226,7 +244,7 @@ impl Config {
         Ok(Setup {
             server,
             if_empty: self.if_empty,
-            recovers: self.recovers,
+            recovers: self.recovers.then_some(self.recovery),
             has_new_addresses: self.has_new_addresses,
             reserved,
         })

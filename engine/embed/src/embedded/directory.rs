@@ -1,5 +1,6 @@
 //! Prepares the data directory of an embedded node.
 
+use super::recovery::{Recovery, recover};
 use crate::start::directory::format_if_empty;
 use quorate_config::ServerConfig;
 use quorate_config::format::Meta;
@@ -21,7 +22,7 @@ pub(super) enum IfEmpty {
 pub(super) fn prepare(
     config: &ServerConfig,
     if_empty: &IfEmpty,
-    recovers: bool,
+    recovers: Option<Recovery>,
     spec: &Spec,
     next_offset: u64,
 ) -> Result<(), Box<dyn Error>> {
@@ -33,10 +34,8 @@ pub(super) fn prepare(
         };
         return Err(format!("{} says: {reason}", dir.join(DIFFERS_FILE).display()).into());
     }
-    match Meta::read(dir)? {
-        Some(meta) if recovers => return super::recovery::recover(config, &meta),
-        Some(_) => return Ok(()),
-        None => {}
+    if let Some(meta) = Meta::read(dir)? {
+        return recovers.map_or(Ok(()), |options| recover(config, &meta, options));
     }
     let backup = match if_empty {
         IfEmpty::Refuse => {

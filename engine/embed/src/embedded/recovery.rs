@@ -1,5 +1,6 @@
 //! Makes a starting node the only voter of its quorum, as `quorate recover` does.
 
+use super::peer_probe::accepts_connections;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
@@ -9,21 +10,21 @@ use quorate_storage::{
 };
 use quorate_wire::KRAFT_VERSIONS;
 use std::error::Error;
-use std::net::{TcpStream, ToSocketAddrs};
-use std::time::Duration;
 
-/// How long another voter may take to accept a connection.
-const CONNECT_WAIT: Duration = Duration::from_secs(1);
-
-/// Returns whether anything accepts TCP connections at `endpoint`.
-#[must_use]
-pub fn accepts_connections(endpoint: &Endpoint) -> bool {
-    let addresses = (&*endpoint.host, endpoint.port).to_socket_addrs();
-    let mut addresses = addresses.into_iter().flatten();
-    addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_WAIT).is_ok())
+/// The options of a recovery.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Recovery {
+    /// Whether to skip the check that the other voters have stopped.
+    pub assumes_stopped: bool,
+    /// Whether the directory is an old copy, which may be wrong about being the only voter.
+    pub is_copy: bool,
 }
 
-pub(super) fn recover(config: &ServerConfig, meta: &Meta) -> Result<(), Box<dyn Error>> {
+pub(super) fn recover(
+    config: &ServerConfig,
+    meta: &Meta,
+    options: Recovery,
+) -> Result<(), Box<dyn Error>> {
     let log_dir = config.topic_dir();
     if meta.node_id != config.node_id || !log_dir.is_dir() {
         // Normal startup will reject the directory or create its log.
@@ -36,14 +37,16 @@ pub(super) fn recover(config: &ServerConfig, meta: &Meta) -> Result<(), Box<dyn 
     let key = ReplicaKey::new(meta.node_id, DirectoryId(meta.directory_id));
     let remains = Remains::read(&log_dir, key.directory_id)?;
     let voters = voters(config, &remains);
-    if matches!(voters[..], [(only, _)] if only.matches(key)) {
+    if !options.is_copy && matches!(voters[..], [(only, _)] if only.matches(key)) {
         return Ok(());
     }
     if !remains.is_log() {
         let dir = config.log_dir.display();
         return Err(format!("{dir} has no records to recover. Use another node").into());
     }
-    refuse_running(&voters, key.id)?;
+    if !options.assumes_stopped {
+        refuse_running(&voters, key.id)?;
+    }
     remains.check_records()?;
     let (log, gap) = (&remains.survivor, GapRule::or_clock(None));
     let end = OffsetAndEpoch {
@@ -93,7 +96,8 @@ fn refuse_running(voters: &[(ReplicaKey, Option<Endpoint>)], own: NodeId) -> Res
         if let Some(address) = address.as_ref().filter(|one| accepts_connections(one)) {
             return Err(format!(
                 "voter {id} still runs at {address}, so Config::recover_alone could split the \
-                 quorum. Stop all other voters, or start this node without it"
+                 quorum. Stop all other voters, or start this node without it. If another program \
+                 has that address, add Config::assume_stopped"
             ));
         }
     }

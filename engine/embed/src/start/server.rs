@@ -69,7 +69,7 @@ use std::sync::{Arc, OnceLock};
 /// Maximum size of the response buffer that a client connection keeps for reuse. Peers get more,
 /// because they are few and have large responses.
 const CLIENT_BUFFER_BYTES: usize = 16 * 1024;
-const PEER_BUFFER_BYTES: usize = 256 * 1024;
+const PEER_BUFFER_BYTES: usize = 512 * 1024;
 
 /// The mode in which a node is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -475,6 +475,7 @@ impl Node {
         let options = self.replica_options(&raft).map_err(random_failed)?;
         let mut replica = Replica::start(raft, outputs, stored, options, now);
         let session = random_u64().map_err(random_failed)?;
+        let link = self.state.as_ref().map(|end| Arc::clone(&end.link));
         let state = self.state.take().map(|end| {
             let (spec, progress) = (end.link.spec, Arc::clone(&end.link.progress));
             let agent = Agent::new(&mut replica, spec, self.state_limits(), progress, session);
@@ -508,6 +509,9 @@ impl Node {
         );
         let controllers =
             self.connections(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
+        if let Some(link) = link {
+            link.peer_pages.get_or_init(|| controllers.http_pages());
+        }
         let problems = &self.shared.problems;
         let options = PeerOptions {
             guard: Some(Arc::clone(&self.guard)),

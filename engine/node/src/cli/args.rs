@@ -397,7 +397,7 @@ pub(super) struct TransferArgs {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Id of the new leader
-    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(NodeId).range(0..))]
+    #[arg(long, value_name = "ID", value_parser = node_id)]
     pub to: NodeId,
 }
 
@@ -417,7 +417,7 @@ pub(super) struct ReassignArgs {
     pub bootstrap: Bootstrap,
     /// Ids of all voters at the end
     #[arg(long, value_name = "ID,..", value_delimiter = ',',
-        value_parser = clap::value_parser!(NodeId).range(0..))]
+        value_parser = node_id)]
     pub voters: Option<Vec<NodeId>>,
     /// Go back to the voters before the reassignment
     #[arg(long)]
@@ -441,7 +441,7 @@ pub(super) struct VoterArgs {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
     /// Id of the node
-    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(NodeId).range(0..))]
+    #[arg(long, value_name = "ID", value_parser = node_id)]
     pub id: NodeId,
 }
 
@@ -611,4 +611,13 @@ pub(super) struct VerifyArgs {
     /// Show progress on standard error even if it is not a terminal
     #[arg(long)]
     pub progress: bool,
+}
+
+/// Parses a node id. `quorate-etcd` pads ids of ten digits with a prefix, which is dropped here.
+fn node_id(text: &str) -> Result<NodeId, String> {
+    let unpadded = text.strip_prefix("100000").filter(|rest| rest.len() == 10);
+    match unpadded.unwrap_or(text).parse() {
+        Ok(id @ 0..) => Ok(id),
+        _ => Err(format!("a node id is a number in 0..={}", NodeId::MAX)),
+    }
 }

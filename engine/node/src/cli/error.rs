@@ -224,7 +224,7 @@ pub enum RecoverError {
     #[error(
         "voter {id} accepts connections at {endpoint}. This command is for a quorum that has lost \
          its majority for good. Stop that voter first, and give its data directory with --dir \
-         as well"
+         as well. If another program has that address, add --assume-stopped"
     )]
     VoterRuns {
         /// The ID of the running voter.

@@ -6,7 +6,7 @@
 //! 1. It locks and reads them, and rejects logs of different clusters or histories.
 //! 2. It selects the log that would win an election. `proof` decides whether committed records may
 //!    be missing from that log.
-//! 3. It checks that no other voter accepts connections, because two quorums would diverge.
+//! 3. It checks that no other voter may still run, because two quorums would diverge.
 //! 4. It writes a new log with the same records and a single voter, and keeps the old log.
 //!
 //! New records start after a gap in offsets and epochs, so that numbers which the lost voters may
@@ -109,8 +109,11 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     if let Some(option) = args.only_plan() {
         return print_line(format_args!("nothing was changed ({option})"));
     }
-    refuse_running(&other_voters(best, config.as_ref())?)?;
-    config.iter().try_for_each(refuse_running_bootstrap)?;
+    let others = other_voters(best, config.as_ref())?;
+    if !args.assume_stopped {
+        refuse_running(&others)?;
+        config.iter().try_for_each(refuse_running_bootstrap)?;
+    }
     if loss_warning.is_some() && !args.yes && io::stdin().is_terminal() {
         confirm()?;
     }
@@ -461,7 +464,8 @@ fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
         None => Ok(()),
         Some(endpoint) => Err(Failure::Refused(format!(
             "the bootstrap server at {endpoint} accepts connections, so the quorum may still run. \
-             If it has a leader, start this node as it is. Otherwise stop all nodes first"
+             If it has a leader, start this node as it is. Otherwise stop all nodes first. If \
+             another program has that address, add --assume-stopped"
         ))),
     }
 }

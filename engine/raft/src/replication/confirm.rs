@@ -19,7 +19,7 @@ use crate::output::{Output, Outputs, RequestId};
 use crate::raft::{Raft, State};
 use crate::replication::progress::Progress;
 use crate::requests::RequestKind;
-use crate::types::{Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
+use crate::types::{DirectoryId, Epoch, Instant, Offset, Peer, ReplicaKey, Voter};
 use alloc::vec::Vec;
 
 /// A handle to a leadership confirmation round. Only responses after the round's start count, and
@@ -119,6 +119,23 @@ impl Raft {
         round.epoch == self.epoch()
             && (replica.matches(self.config.local)
                 || progress.is_some_and(|progress| progress.has_responded_in(round)))
+    }
+
+    /// Sends BeginQuorumEpoch to an observer that does not fetch, if this replica is the leader.
+    /// The observer cannot find the quorum itself once all nodes that it knew have been replaced.
+    #[doc(hidden)]
+    pub fn invite(&mut self, now: Instant, observer: Peer, out: &mut Outputs) {
+        let Peer { id, endpoint } = observer;
+        if self.voters().get(id).is_some() || !self.election.is_durable() {
+            return;
+        }
+        self.requests.clear_backoff(id);
+        if self.requests.is_ready(id)
+            && let Some(round) = self.begin_round(now)
+        {
+            let key = ReplicaKey::new(id, DirectoryId::UNDEFINED);
+            self.ask(now, Voter { key, endpoint }, round, out);
+        }
     }
 
     /// Includes an observer in a confirmation round, for at most one fetch timeout.

@@ -64,6 +64,13 @@ impl Replica {
         self.raft.on_change_requested();
     }
 
+    /// Announces this leader to an observer. See [`Raft::invite`](quorate_raft::Raft::invite).
+    #[doc(hidden)]
+    pub fn invite(&mut self, now: Now, observer: quorate_raft::Peer) {
+        self.raft.invite(now.instant, observer, &mut self.outputs);
+        self.process_outputs(now);
+    }
+
     pub(crate) fn limit_promotions(&mut self, cleared: Vec<NodeId>) {
         self.raft.limit_promotions(cleared);
     }

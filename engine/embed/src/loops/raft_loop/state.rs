@@ -89,6 +89,9 @@ impl RaftLoop {
         if !end.link.calls.is_empty() {
             end.link.wake_loop();
         }
+        while let Some(observer) = end.link.invitations.pop() {
+            replica.invite(now, observer);
+        }
         agent.turn(now, replica, is_leaving);
         // Even an empty batch wakes the apply thread for local reads.
         if !agent.out.orders.is_empty() || !agent.out.local_reads.is_empty() {

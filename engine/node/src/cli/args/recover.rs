@@ -1,6 +1,7 @@
 //! The arguments of `quorate recover`, and those that it shares with a restore.
 
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use quorate_storage::OFFSET_GAP;
 use std::path::PathBuf;
 
@@ -20,6 +21,7 @@ Examples:
 pub(in crate::cli) struct RecoverArgs {
     /// Data directory of a node (log.dirs). May be given several times
     #[arg(long = "dir", value_name = "DIR", required = true)]
+    #[arg(value_parser = PathBufValueParser::new().map(engine_directory))]
     pub dirs: Vec<PathBuf>,
     /// Configuration file of the node that has the most records. Needed for fixed voters
     /// (controller.quorum.voters), whose addresses the log does not name
@@ -34,11 +36,24 @@ pub(in crate::cli) struct RecoverArgs {
     /// Do not ask at a terminal, even if committed records may be lost
     #[arg(long, short)]
     pub yes: bool,
+    /// Do not check that the other voters have stopped. Use it only if another program, such as a
+    /// proxy, responds at the address of a lost voter
+    #[arg(long)]
+    pub assume_stopped: bool,
     #[command(flatten)]
     pub gap: Gap,
     /// Name of the log's topic [default: quorum.topic.name of --config, else __cluster_metadata]
     #[arg(long, value_name = "NAME")]
     pub topic: Option<String>,
+}
+
+/// Returns the directory with the node's own files, which `quorate-etcd` may keep below `dir`.
+fn engine_directory(dir: PathBuf) -> PathBuf {
+    let of_etcd_member = dir.join("member/wal");
+    match of_etcd_member.join("first-flags.json").exists() {
+        true => of_etcd_member,
+        false => dir,
+    }
 }
 
 impl RecoverArgs {

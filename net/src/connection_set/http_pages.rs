@@ -1,0 +1,92 @@
+//! Serves a few JSON documents over HTTP on a listener of the Kafka protocol, because installers
+//! of etcd poll its peer port.
+//!
+//! The first four bytes of a GET request read as a frame length far above any limit. Such a request
+//! is therefore recognized only after the frame has been rejected, at no cost to other traffic.
+
+use super::ConnectionSet;
+use crate::ConnectionError;
+use quorate_security::Verdict;
+use quorate_wire::frame::FrameError;
+use quorate_wire::{ApiKey, ApiRequest};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+const GET: usize = u32::from_be_bytes(*b"GET ") as usize;
+const HEAD_BYTES_MAX: usize = 8 << 10;
+
+/// The documents that a listener serves, as pairs of a path and its JSON. Clones share them.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct HttpPages(Arc<Mutex<Vec<(&'static str, String)>>>);
+
+impl HttpPages {
+    /// Replaces all documents.
+    pub fn publish(&self, pages: Vec<(&'static str, String)>) {
+        *self.lock() = pages;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<(&'static str, String)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the response to a request whose text after the method is `head`.
+    fn response(&self, head: &[u8]) -> String {
+        let path = head.split(|byte| b" ?".contains(byte)).next();
+        let pages = self.lock();
+        let (status, body) = match pages.iter().find(|page| Some(page.0.as_bytes()) == path) {
+            Some((_, json)) => ("200 OK", json.as_str()),
+            None => ("404 Not Found", ""),
+        };
+        format!(
+            "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\
+             Connection: close\r\n\r\n{body}",
+            body.len()
+        )
+    }
+}
+
+impl ConnectionSet {
+    /// Returns the handle through which another thread publishes documents on this listener.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn http_pages(&self) -> HttpPages {
+        self.http_pages.clone()
+    }
+
+    /// Serves the HTTP request that has caused `error`, or waits for the rest of it. Returns
+    /// `false` if the input is no such request, or if its sender could not be a peer.
+    pub(super) fn serve_http(&mut self, index: u32, error: &ConnectionError) -> bool {
+        let Some(open) = self.slots[index as usize].open.as_mut() else {
+            return false;
+        };
+        if !matches!(
+            error,
+            ConnectionError::Frame(FrameError::TooLarge { length: GET, .. })
+        ) || open.is_authenticating()
+            || self.http_pages.lock().is_empty()
+        {
+            return false;
+        }
+        // A connection gets its permissions when its first request is authorized.
+        let greeting = ApiRequest::empty(ApiKey::ApiVersions);
+        let verdict = open
+            .security
+            .authorize(self.now, open.protocol.login(), &greeting, 0);
+        let head = open.protocol.input.arrived();
+        if !matches!(verdict, Verdict::Pass)
+            || !open.security.speaks_for_node()
+            || head.len() > HEAD_BYTES_MAX
+        {
+            return false;
+        }
+        if head.windows(4).any(|bytes| bytes == b"\r\n\r\n") {
+            let response = self.http_pages.response(head);
+            open.protocol.send_raw(response.as_bytes());
+            open.send_last_output();
+            self.close(index);
+        } else {
+            self.account_and_mark_dirty(index);
+        }
+        true
+    }
+}
