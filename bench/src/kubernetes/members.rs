@@ -318,7 +318,7 @@ impl Members {
     /// Requests that `all` become the voters. Returns an error until the reassignment has
     /// completed, so that the caller can poll it.
     async fn reassign(&self, all: &[Member]) -> Outcome<()> {
-        let id = |member: &Member| quorate_etcd::start::cluster::node_id(&member.name());
+        let id = |member: &Member| quorate_etcd::state::ids::node_id(&member.name());
         let ids = Vec::from_iter(all.iter().map(id));
         let peer = [("127.0.0.1".to_owned(), self.peer_port(all[0].number))];
         let mut client = quorate_client::Client::connect(&peer, ListenerKind::Controller).await?;

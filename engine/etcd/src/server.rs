@@ -37,7 +37,7 @@ mod pages;
 pub mod passwords;
 pub mod port;
 mod probes;
-mod registration;
+pub mod registration;
 mod renewals;
 mod round_trips;
 mod routes;

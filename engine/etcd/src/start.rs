@@ -4,18 +4,20 @@
 //! 2. `conversion` prepares a data directory that etcd's tools have restored or wiped.
 //! 3. `cluster` combines the flags with those stored at the first start.
 //! 4. `ports` opens the client listeners, and `joining` asks the peers for this member's ID or
-//!    whether it was removed.
-//! 5. `node` starts the engine. Clients are served once the state has caught up.
+//!    whether it was removed. `copies` handles a `member` directory that was put back.
+//! 5. `node` starts the engine, and `supervision` lets it serve once the state has caught up.
 //!
-//! Steps 2 to 5 are repeated in the same process when the node must restart to advertise a new peer
-//! URL.
+//! Steps 2 to 5 are repeated in the same process when the node must advertise a new peer URL, move
+//! its files, or join under another ID.
 
 pub mod cluster;
 mod config_file;
 mod conversion;
+mod copies;
 pub mod directory;
 pub mod flags;
 mod joining;
+mod layout;
 mod member_folder;
 mod node;
 mod notices;
@@ -24,17 +26,23 @@ mod ports;
 mod rules;
 mod self_signed;
 mod settings;
+mod supervision;
 mod tls_flags;
 mod updates;
 pub mod wal;
+mod witness;
 mod yaml;
 
 use crate::api::messages::MemberInfo;
 use crate::server::background;
 use crate::server::listener::Server;
-use crate::server::member::{Member, Place, member_id};
+use crate::server::member::{Member, Place};
+use crate::server::members::listed;
+use crate::server::registration::Departure;
+use crate::state::ids::member_id;
 use crate::state::machine::Machine;
 use flags::Flags;
+use layout::Layout;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use settings::Settings;
 use std::error::Error;
@@ -42,6 +50,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use supervision::{Stop, Supervisor};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -88,7 +97,6 @@ pub fn run(flags: &Flags) -> Result<(), Box<dyn Error>> {
 #[derive(PartialEq)]
 enum Next {
     End,
-    /// Restart the node, because the member's peer URL has changed.
     StartAgain,
 }
 
@@ -141,19 +149,39 @@ async fn serve(
     }
     let (ports, _socket_files) = ports::open(&settings).await?;
     let mut setup = node::configure(flags, dir, &cluster)?;
+    let mut layout = found.layout;
+    if witness::is_copy(dir, &cluster.first) {
+        let members = tokio::select! {
+            biased;
+            () = std::future::ready(()), if is_forced => None,
+            members = copies::cluster_to_rejoin(dir, &setup.config, &cluster) => members?,
+            () = &mut signalled => return Ok(Next::End),
+        };
+        if let Some(members) = members {
+            conversion::reset_to_join(dir, Layout::Nested, &cluster.flags_to_join(&members))?;
+            return Ok(Next::StartAgain);
+        }
+        copies::accept(dir)?;
+        setup.config = setup.config.recover_copy();
+    }
     if is_forced {
         setup.config = setup.config.recover_alone();
+        if flags.switch("assume-stopped")? == Some(true) {
+            setup.config = setup.config.assume_stopped();
+        }
     } else if let Some(address) = joining::find_remover(&setup.config, &cluster).await {
         notices::log_removal_by_peer(dir, &address);
         return Ok(Next::End);
     }
     if cluster.is_first_start && cluster.first.joins {
-        cluster.first.id = tokio::select! {
-            id = joining::find_id(&setup.config, &cluster) => id?,
+        let (id, due) = tokio::select! {
+            found = joining::find_id(&setup.config, &cluster) => found?,
             () = &mut signalled => return Ok(Next::End),
         };
-        cluster.id = cluster.first.id.unwrap_or(cluster.id);
+        (cluster.first.id, cluster.id) = (id, id.unwrap_or(cluster.id));
+        layout.get_or_insert(due);
     }
+    let layout = layout.unwrap_or(Layout::Nested);
     let peer_url = cluster.advertised.to_string();
     let place = Place {
         open_peer_port: (!setup.peers.need_certificate).then(|| cluster.listener.to_string()),
@@ -169,7 +197,8 @@ async fn serve(
         follows_update: cluster.follows_update(),
     };
     let (machine, config) = (Machine::default(), setup.config.clone());
-    let node = node::start(dir, &cluster, setup, machine.clone())?;
+    let node = node::start(dir, layout, &cluster, setup, machine.clone())?;
+    outdate_copies(dir, layout, true);
     if let Some(own) = &settings.self_signed {
         own.save();
     }
@@ -186,87 +215,75 @@ async fn serve(
         .into_iter()
         .map(|port| Arc::clone(&server).listen(port))
         .collect();
-    let mut condition = member.condition.subscribe();
-    let next = tokio::select! {
-        () = signalled => Ok(Next::End),
-        next = supervise(&member, flags, dir, (&config, &cluster)) => next,
-        _ = node.stopped() => Ok(Next::End),
-        _ = condition.wait_for(|now| now.is_removed) => Ok(Next::End),
+    let supervisor = Supervisor {
+        member: &member,
+        flags,
+        dir,
+        layout,
+        config: &config,
+        cluster: &cluster,
+    };
+    let stop = tokio::select! {
+        () = signalled => Stop::Exit,
+        stop = supervisor.run() => stop,
+        _ = node.stopped() => Stop::Exit,
+        () = witness::keep_stamping(&member, dir), if layout == Layout::Nested => Stop::Exit,
     };
     listeners.shutdown().await;
     server.stop().await;
+    finish(&supervisor, stop).await
+}
+
+/// Stops the node, and prepares its data directory for the next start.
+async fn finish(supervisor: &Supervisor<'_>, stop: Stop) -> Result<Next, Box<dyn Error>> {
+    let Supervisor {
+        member,
+        dir,
+        layout,
+        config,
+        cluster,
+        ..
+    } = *supervisor;
     if member.cluster.initialized()
-        && let Err(error) = updates::note(&member, dir, &cluster, &mut cluster.first.clone())
+        && let Err(error) = updates::note(member, dir, layout, cluster, &mut cluster.first.clone())
     {
         tracing::warn!("{error}");
     }
-    if let Err(error) = node.stop().await {
+    if let Err(error) = member.node.stop().await {
         // A cluster ID mismatch may be the reason why the node stopped.
         if !member.cluster.initialized() {
-            joining::look_for_other_cluster(&config, &cluster).await;
+            joining::look_for_other_cluster(config, cluster).await;
         }
         return Err(error.into());
     }
-    if member.condition().is_removed {
-        directory::update(dir, |first| first.is_removed = true)?;
-        notices::log_removal(dir);
-    }
-    Ok(next?)
-}
-
-/// Checks that the node could restart, by validating the data directory and TLS files. A running
-/// member keeps working when these are broken.
-fn check_start(flags: &Flags, dir: &Path, cluster: &cluster::Cluster) -> Result<(), String> {
-    if conversion::is_wiped(dir)? {
-        return Err("its folder `member` is gone".to_owned());
-    }
-    if let Some(files) = Settings::of(flags).map_err(|error| error.to_string())?.tls {
-        files.check()?;
-    }
-    node::configure(flags, dir, cluster).map_err(|error| error.to_string())?;
-    Ok(())
-}
-
-/// Logs the member's readiness and keeps its metadata files current while it runs. Returns when the
-/// node must restart.
-async fn supervise(
-    member: &Member,
-    flags: &Flags,
-    dir: &Path,
-    (config, cluster): (&quorate_engine::Config, &cluster::Cluster),
-) -> Result<Next, String> {
-    let looking = async {
-        loop {
-            tokio::time::sleep(joining::PEER_CHECK_INTERVAL).await;
-            joining::look_for_other_cluster(config, cluster).await;
+    outdate_copies(dir, layout, false);
+    match stop {
+        Stop::Exit => Ok(Next::End),
+        Stop::NewPeerUrl | Stop::NewLayout => Ok(Next::StartAgain),
+        Stop::Departure(Departure::Removed) => {
+            // A directory that has never served can still join once the member is added again.
+            if cluster.first.cluster_id.is_some() || member.cluster.initialized() {
+                directory::update(&layout.files(dir), |first| first.is_removed = true)?;
+            }
+            notices::log_removal(dir);
+            Ok(Next::End)
         }
-    };
-    let (id, _) = tokio::select! {
-        ids = member.cluster.wait() => *ids,
-        never = looking => never,
-    };
-    joining::check_seat_is_taken(member, cluster, dir)?;
-    if cluster.first.cluster_id != Some(id)
-        && let Err(error) = directory::update(dir, |first| first.cluster_id = Some(id))
+        Stop::Departure(Departure::ListedUnderOtherId) => {
+            conversion::reset_to_join(dir, layout, &cluster.flags_to_join(&listed(member)))?;
+            Ok(Next::StartAgain)
+        }
+        Stop::Departure(Departure::Duplicate) => {
+            Err(notices::duplicate(member.info.id, &cluster.name).into())
+        }
+    }
+}
+
+/// Marks all existing copies of `member` as old. A failure is no reason to stop, because a member
+/// must start on a full disk.
+fn outdate_copies(dir: &Path, layout: Layout, accepts_copy: bool) {
+    if layout == Layout::Nested
+        && let Err(error) = witness::advance(dir, accepts_copy)
     {
-        tracing::warn!("{error}. The next start tries again");
+        tracing::warn!("{error}");
     }
-    if flags.has_root_password() && !member.machine.is_auth_enabled() {
-        tracing::warn!(
-            "ETCD_ROOT_PASSWORD is set, but authentication is off. Run `etcdctl auth enable`"
-        );
-    }
-    let has_folder = member_folder::make_if_due(member, dir).await;
-    notices::notify_ready(member);
-    let endless = async {
-        tokio::join!(
-            member_folder::make_later(member, dir, has_folder),
-            joining::watch_for_split(member, config, cluster, id),
-        )
-    };
-    tokio::select! {
-        () = updates::follow(member, dir, cluster, || check_start(flags, dir, cluster)) => {}
-        _ = endless => {}
-    }
-    Ok(Next::StartAgain)
 }

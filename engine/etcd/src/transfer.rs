@@ -12,7 +12,7 @@ mod restore;
 mod users;
 
 use crate::api::error;
-use crate::api::messages::{Done, Empty, StatusResponse};
+use crate::api::messages::{Empty, StatusResponse, Upgrade};
 use crate::start::directory;
 use crate::state::backup;
 use access::{Access, explained};
@@ -47,8 +47,8 @@ enum Command {
         /// A new or empty directory
         #[arg(long)]
         data_dir: PathBuf,
-        /// Raise the revision by this much. Default: 0 for a snapshot of etcd and for a finished
-        /// import, and by the clock for other files
+        /// Raise the revision by this much, or by the clock for a million up to a trillion.
+        /// Default: 0 for a snapshot of etcd or a finished import, and by the clock for other files
         #[arg(long, value_parser = clap::value_parser!(i64).range(0..1 << 60))]
         bump_revision: Option<i64>,
         /// Accept a file without a correct hash, such as a copy of etcd's member/snap/db
@@ -69,8 +69,15 @@ enum Command {
     },
     /// Stop all writes of a cluster until `etcdctl alarm disarm`, so that a backup misses none
     Freeze(Endpoint),
-    /// Switch a cluster of release 0.3.0 to version 2. Its members can then no longer go back
-    Upgrade(Endpoint),
+    /// Switch a cluster to a later version of the state. Its members can then no longer go back
+    Upgrade {
+        #[command(flatten)]
+        endpoint: Endpoint,
+        /// The new version: 2 adds users and member calls, and 3 moves the data into `member`
+        #[arg(long, value_name = "VERSION", default_value_t = 2)]
+        #[arg(value_parser = clap::value_parser!(u32).range(2..=3))]
+        to: u32,
+    },
 }
 
 #[derive(Args)]
@@ -148,7 +155,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
             allow_lower_revisions,
         } => (source.run(async |end| export(&source, end, &to, allow_lower_revisions).await)).await,
         Command::Freeze(endpoint) => freeze(&endpoint).await,
-        Command::Upgrade(endpoint) => upgrade(&endpoint).await,
+        Command::Upgrade { endpoint, to } => upgrade(&endpoint, to).await,
     }?)
 }
 
@@ -226,16 +233,30 @@ async fn freeze(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> 
     freeze.undone_on_failure(work).await
 }
 
-async fn upgrade(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> {
+async fn upgrade(Endpoint { endpoint, access }: &Endpoint, version: u32) -> Result<(), String> {
     let client = access.connect(endpoint).await?;
-    let call = client.call::<Done>("quorate.Quorate/Upgrade", &Empty {});
-    call.await.map_err(|error| match error.code {
+    let request = Upgrade {
+        header: None,
+        version,
+    };
+    let call = client.call::<Upgrade>("quorate.Quorate/Upgrade", &request);
+    let response = call.await.map_err(|error| match error.code {
         error::UNIMPLEMENTED => format!(
             "{endpoint} does not know this command. Run this release of quorate-etcd on all \
              members first"
         ),
         _ => format!("cannot upgrade {endpoint}: {}", explained(&error)),
     })?;
-    println!("the cluster has version 2");
+    let reached = response.version.max(2);
+    if reached < version {
+        return Err(format!(
+            "{endpoint} runs release 0.4.0, so the cluster has version 2. Run this release of \
+             quorate-etcd on all members first"
+        ));
+    }
+    println!("the cluster has version {reached}");
+    if version == 3 {
+        eprintln!("Restart the members one at a time. Each then moves its data into `member`.");
+    }
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! Parses the client and peer URLs in etcd's flags.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::net::ToSocketAddrs;
 use std::str::FromStr;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -129,4 +131,11 @@ impl fmt::Display for ClientUrl {
             }
         }
     }
+}
+
+/// Returns whether two URLs lead to the same socket. This may block on a name lookup.
+pub fn is_same_address(one: &Url, other: &Url) -> bool {
+    let addresses =
+        |url: &Url| BTreeSet::from_iter(url.address().to_socket_addrs().into_iter().flatten());
+    one == other || one.port == other.port && !addresses(one).is_disjoint(&addresses(other))
 }

@@ -109,6 +109,9 @@ impl Error {
         PERMISSION_NOT_GRANTED FAILED_PRECONDITION "permission is not granted to the role"
         INVALID_AUTH_CHANGE INVALID_ARGUMENT "invalid auth management"
         AUTH_FULL RESOURCE_EXHAUSTED "users and roles would take more than 32 MiB. Remove some"
+        NO_VOTE UNAVAILABLE
+            "this member is listed as a voter, but its vote does not count yet. Stop no other \
+             member until this one is healthy"
         NEEDS_UPGRADE FAILED_PRECONDITION
             "this cluster can still go back to quorate-etcd 0.3, which lacks this call. When all \
              members run this release, run `quorate-etcd upgrade --endpoint URL`"

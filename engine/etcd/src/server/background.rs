@@ -1,9 +1,11 @@
 //! Background tasks that run for the lifetime of a member, such as leader monitoring, lease expiry
 //! and auto-compaction.
 
-use super::member::{Condition, Member, member_id};
-use super::{memory, registration, renewals, voters};
+use super::member::{Condition, Member};
+use super::{memory, pages, renewals, voters};
 use crate::api::messages::Revision;
+use crate::state::ids::member_id;
+use crate::state::life_cycle::Phase;
 use crate::state::store::Command;
 use quorate_engine::Fault;
 use std::collections::VecDeque;
@@ -33,8 +35,7 @@ pub enum Retention {
 
 /// Spawns the member's background tasks. Dropping the returned set aborts them.
 pub fn start(member: &Arc<Member>, retention: Option<Retention>) -> JoinSet<()> {
-    let (mut all, [own, leading]) = (JoinSet::new(), [member; 2].map(Arc::clone));
-    all.spawn(async move { registration::maintain(&own).await });
+    let (mut all, leading) = (JoinSet::new(), Arc::clone(member));
     all.spawn(async move { voters::reconcile(&leading).await });
     all.spawn(maintain_auth(Arc::clone(member)));
     all.spawn(follow_leader(Arc::clone(member)));
@@ -95,6 +96,10 @@ async fn follow_leader(member: Arc<Member>) {
             current_at = Instant::now();
         }
         let of_disk = status.health.fault.filter(|fault| fault.is_of_disk());
+        if leaderless >= CUT_OFF_AFTER && !member.condition().is_cut_off {
+            warn_of_missing_votes(&member);
+        }
+        pages::publish_for_peers(&member);
         member.condition.send_if_modified(|known| {
             let now = Condition {
                 is_cut_off: leaderless >= CUT_OFF_AFTER,
@@ -104,6 +109,20 @@ async fn follow_leader(member: Arc<Member>) {
             std::mem::replace(known, now) != now
         });
         sleep(TICK).await;
+    }
+}
+
+/// Explains why there may be no leader although most listed voters run.
+fn warn_of_missing_votes(member: &Member) {
+    let membership = member.membership();
+    for id in membership.unsettled() {
+        if matches!(membership.phase(id), Phase::Joining | Phase::Emptied) {
+            tracing::warn!(
+                "there is no leader, and member {id:x} cannot vote until it has caught up with \
+                 one. Start the other voters. If most are lost for good, stop all members and \
+                 start one that has its data with --force-new-cluster"
+            );
+        }
     }
 }
 

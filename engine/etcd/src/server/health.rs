@@ -16,7 +16,7 @@ const SERVICE_UNKNOWN: i32 = 3;
 fn status(request: &HealthRequest, condition: Condition) -> i32 {
     match condition.stuck {
         _ if !request.service.is_empty() => SERVICE_UNKNOWN,
-        None if !condition.is_stopping => SERVING,
+        None if !condition.is_stopping && !condition.lacks_vote => SERVING,
         _ => NOT_SERVING,
     }
 }

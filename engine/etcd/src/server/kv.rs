@@ -23,8 +23,15 @@ const STREAM_BYTES: i64 = 512 << 10;
 /// The number of keys that RangeStream reads at a time, so that a slow client does not pin a long
 /// result list.
 const STREAM_KEYS: usize = 256;
+/// The key that `etcdctl endpoint health` reads. It calls no health service, so this read is the
+/// only way to tell it that a member is unhealthy.
+const HEALTH_KEY: &[u8] = b"health";
 
 pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
+    if request.key == HEALTH_KEY && request.range_end.is_empty() && !request.serializable {
+        call.member.catch_up().await?;
+        Error::NO_VOTE.unless(!call.member.lacks_vote())?;
+    }
     answer(call, read(call, &request).await?, None).await
 }
 

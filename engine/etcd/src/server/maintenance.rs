@@ -1,16 +1,16 @@
 //! etcd's Maintenance service: alarms, status, hashes and leadership transfer.
 
 use super::call::{Answer, Call};
-use super::member::{Member, TIMEOUT, member_id};
+use super::member::{Member, TIMEOUT};
 use crate::api::error::{Error, FAILED_PRECONDITION, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
 use crate::api::messages::{
     Alarm, AlarmRequest, AlarmResponse, CLUSTER_VERSION, Done, Empty, HashResponse,
-    MoveLeaderRequest, Revision, StatusResponse, VERSION, action, alarm,
+    MoveLeaderRequest, Revision, StatusResponse, Upgrade, VERSION, action, alarm,
 };
+use crate::state::ids::member_id;
 use crate::state::keys::Steps;
-use crate::state::machine::Machine;
-use quorate_engine::{Fault, StateMachine, Status};
+use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
 
 /// Returns a NOSPACE alarm for this member if the store has reached its quota or the disk is full.
@@ -82,7 +82,11 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
         raft_index: status.committed,
         raft_applied_index: status.applied,
         raft_term: header.as_ref().map_or(0, |header| header.raft_term),
-        errors: errors(&status).chain(loading).chain(alarms).collect(),
+        errors: errors(&status)
+            .chain(loading)
+            .chain(member.lacks_vote().then(|| Error::NO_VOTE.to_string()))
+            .chain(alarms)
+            .collect(),
         is_learner: !status.is_voter,
         downgrade_info: Some(Empty {}),
         header,
@@ -142,19 +146,20 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer
     Ok(call.answer(&response))
 }
 
-/// Upgrades the cluster to the newest state version. Members cannot be downgraded to an older
-/// release afterwards.
-pub async fn upgrade(call: &Call, _: Empty) -> Result<Answer> {
-    if let Err(error) = call.member.node.raise_version(Machine::VERSION).await {
-        let mut text = error.to_string().replace("quorate-engine", "quorate-etcd");
-        let voters = Vec::from_iter(call.member.node.status().voters.into_iter().map(member_id));
-        let all = super::members::listed(&call.member);
-        if (all.iter()).any(|one| one.is_learner && voters.contains(&one.id)) {
-            text += ". A member that has lost its disk needs `quorate quorum reassign` first";
-        }
+/// Raises the cluster's state version. Members cannot be downgraded to an older release afterwards.
+pub async fn upgrade(call: &Call, request: Upgrade) -> Result<Answer> {
+    let member = &call.member;
+    let version = u16::try_from(request.version.max(2)).unwrap_or(u16::MAX);
+    if member.version() < version
+        && let Err(error) = member.node.raise_version(version).await
+    {
+        let text = error.to_string().replace("quorate-engine", "quorate-etcd");
         return Err(Error::new(FAILED_PRECONDITION, text));
     }
-    nothing(call, Empty {}).await
+    Ok(call.answer(&Upgrade {
+        header: member.current_header(),
+        version: version.max(member.version()).into(),
+    }))
 }
 
 pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answer> {

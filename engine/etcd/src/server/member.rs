@@ -4,6 +4,8 @@ use super::passwords::Passwords;
 use super::tokens::Tokens;
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{Header, MemberInfo};
+use crate::state::ids::member_id;
+use crate::state::life_cycle::Membership;
 use crate::state::machine::{Machine, State};
 use crate::state::rights::Caller;
 use crate::state::store::Command;
@@ -64,8 +66,8 @@ pub struct Condition {
     /// must then use other members.
     pub stuck: Option<Fault>,
     pub is_stopping: bool,
-    /// Whether the member was removed by MemberRemove and is no longer a voter.
-    pub is_removed: bool,
+    /// The latest result of [`Member::lacks_vote`], for streams that wait for it to change.
+    pub lacks_vote: bool,
 }
 
 pub struct Renewal {
@@ -99,20 +101,26 @@ pub struct Member {
     ),
     pub leader_changes: AtomicU64,
     pub failed_proposals: AtomicU64,
+    pub pending_proposals: AtomicU64,
     pub renewal_rounds: AtomicU64,
     /// A semaphore that limits the number of threads running slow reads.
     pub scans: std::sync::Arc<Semaphore>,
 }
 
-/// Converts a node ID to an etcd member ID. etcd's tools print member IDs in hex, so the result's
-/// hex digits equal the node ID's decimal digits.
-pub fn member_id(node_id: i32) -> u64 {
-    u64::from_str_radix(&node_id.to_string(), 16).unwrap_or(0)
+/// Counts a proposal as pending until it completes or its call is dropped.
+struct PendingProposal<'a>(&'a AtomicU64);
+
+impl<'a> PendingProposal<'a> {
+    fn begin(count: &'a AtomicU64) -> Self {
+        count.fetch_add(1, Ordering::Relaxed);
+        Self(count)
+    }
 }
 
-/// Converts an etcd member ID back to a node ID. This is the inverse of [`member_id`].
-pub fn node_id_of(member_id: u64) -> Option<i32> {
-    format!("{member_id:x}").parse().ok()
+impl Drop for PendingProposal<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 pub fn random_id() -> i64 {
@@ -163,6 +171,7 @@ impl Member {
             renewals: (renewals, waiting.into()),
             leader_changes,
             failed_proposals,
+            pending_proposals: AtomicU64::new(0),
             renewal_rounds,
             scans,
         }
@@ -181,6 +190,24 @@ impl Member {
     /// Returns the cluster's active state version, or 0 until this member has caught up.
     pub fn version(&self) -> u16 {
         self.node.status().lowest_version
+    }
+
+    /// Returns the members and their phases according to this member's local state.
+    pub fn membership(&self) -> Membership {
+        let voters = self
+            .node
+            .status()
+            .voters
+            .into_iter()
+            .map(member_id)
+            .collect();
+        self.machine.lock().membership(voters)
+    }
+
+    /// Returns whether this member is listed as a voter, although its vote does not count yet.
+    pub fn lacks_vote(&self) -> bool {
+        self.membership()
+            .lacks_vote(self.info.id, self.node.status().is_voter)
     }
 
     pub fn condition(&self) -> Condition {
@@ -276,6 +303,7 @@ impl Member {
         // Fail early: the leader would commit the command, but this member would never learn the
         // result.
         stuck.map(unavailable).map_or(Ok(()), Err)?;
+        let _pending = PendingProposal::begin(&self.pending_proposals);
         loop {
             let timeout = TIMEOUT.saturating_sub(start.elapsed());
             let proposal = Proposal {

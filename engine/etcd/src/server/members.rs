@@ -2,12 +2,14 @@
 //! roster as a pending change (a *wish*), which the leader carries out in `voters.rs`.
 
 use super::call::{Answer, Call};
-use super::member::{Member, member_id, node_id_of, random_id, with_timeout};
+use super::member::{Member, random_id, with_timeout};
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{
     MemberAddRequest, MemberAddResponse, MemberInfo, MemberListRequest, MemberListResponse,
     MemberRequest,
 };
+use crate::state::ids::{added_member_id, member_id, node_id_of};
+use crate::state::life_cycle::{Membership, Phase};
 use crate::state::roster::{Roster, RosterChange, Seat, check_urls_are_free, wish};
 use crate::url::Url;
 use quorate_engine::Peer;
@@ -25,11 +27,7 @@ const LAG_MAX: u64 = 10_000;
 
 /// Returns the member list according to this member's local state.
 pub fn listed(member: &Member) -> Vec<MemberInfo> {
-    let voters = Vec::from_iter(member.node.status().voters.into_iter().map(member_id));
-    let mut all = {
-        let store = &member.machine.lock().store;
-        store.roster.list(&store.cluster.members, &voters)
-    };
+    let mut all = member.membership().list();
     for one in all.iter_mut().filter(|one| one.name.is_empty()) {
         if let Some(initial) = member
             .initial_members
@@ -117,10 +115,25 @@ fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) 
 }
 
 pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
+    match add_once(call, &request).await {
+        // A member that starts early may have announced its URL just before the addition.
+        Err(error) if error == Error::URL_EXISTS => add_once(call, &request).await,
+        result => result,
+    }
+}
+
+async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<Answer> {
     let peer_urls = normalize_urls(&request.peer_urls)?;
     let all = current(call).await?;
+    let membership = call.member.membership();
+    let guest = all.iter().find(|one| {
+        membership.phase(one.id) == Phase::Guest
+            && one.peer_urls.iter().any(|url| peer_urls.contains(url))
+    });
+    let unused_id = added_member_id(random_id().unsigned_abs(), call.member.version());
     let new = MemberInfo {
-        id: member_id((100_000_000 + random_id() % 900_000_000) as i32),
+        id: guest.map_or(unused_id, |guest| guest.id),
+        name: guest.map(|guest| guest.name.clone()).unwrap_or_default(),
         peer_urls,
         is_learner: request.is_learner,
         ..MemberInfo::default()
@@ -142,17 +155,41 @@ pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
     if !new.is_learner {
         check_initial_voters_started(call).await?;
     }
-    let addition = RosterChange {
-        add: Some(seat),
-        learners_max: call.member.learners_max,
-        ..RosterChange::default()
-    };
-    change(call, addition).await?;
+    if guest.is_some() {
+        adopt(call, &membership, seat).await?;
+    } else {
+        let addition = RosterChange {
+            add: Some(seat),
+            learners_max: call.member.learners_max,
+            ..RosterChange::default()
+        };
+        change(call, addition).await?;
+    }
     Ok(call.answer(&MemberAddResponse {
         header: call.member.header(0),
-        member: Some(new),
+        member: Some(MemberInfo {
+            name: String::new(),
+            ..new
+        }),
         members: listed(&call.member),
     }))
+}
+
+/// Gives the requested role and URLs to a member that has started before its MemberAdd.
+async fn adopt(call: &Call, membership: &Membership, seat: Seat) -> Result<()> {
+    membership
+        .roster
+        .check_learner_limit(&seat, call.member.learners_max)?;
+    change(call, RosterChange::wish(seat.id, seat.wish)).await?;
+    set_urls(call, seat).await
+}
+
+async fn set_urls(call: &Call, seat: Seat) -> Result<()> {
+    let update = RosterChange {
+        set_urls: Some(seat),
+        ..RosterChange::default()
+    };
+    change(call, update).await
 }
 
 pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest) -> Result<Answer> {
@@ -165,11 +202,7 @@ pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest)
         ..Seat::default()
     };
     check_urls_are_free(&seat, &all)?;
-    let update = RosterChange {
-        set_urls: Some(seat),
-        ..RosterChange::default()
-    };
-    change(call, update).await?;
+    set_urls(call, seat).await?;
     list_now(call).await
 }
 
@@ -179,7 +212,10 @@ pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Re
         .iter()
         .find(|one| one.id == id)
         .ok_or(Error::NO_MEMBER)?;
-    Error::NO_LEARNER.unless(learner.is_learner)?;
+    if !learner.is_learner {
+        await_returned_vote(call, id).await?;
+        return list_now(call).await;
+    }
     let committed = call.member.node.status().committed;
     let is_ready = |peer: &Peer| {
         let is_near = peer.log_end.is_some_and(|end| end + LAG_MAX >= committed);
@@ -193,6 +229,44 @@ pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Re
     let roster = fulfil(call, id, wish::VOTE).await?;
     Error::NO_MEMBER.unless(!roster.removed.contains(&id))?;
     list_now(call).await
+}
+
+/// Waits until a voter that has returned with an empty disk has its vote again.
+///
+/// The leader needs no call for that. But scripts for release 0.4.0 promote such a member, and they
+/// must succeed whether they come before or after the leader.
+async fn await_returned_vote(call: &Call, id: u64) -> Result<()> {
+    let member = &call.member;
+    let is_observer = |peer: &Peer| member_id(peer.id) == id && !peer.is_voter && peer.is_reachable;
+    let is_returning = with_timeout(member.node.peers())
+        .await?
+        .iter()
+        .any(is_observer)
+        && member.membership().voters.contains(&id);
+    let has_returned = member.machine.lock().returned_members.contains(&id);
+    Error::NO_LEARNER.unless(is_returning || has_returned)?;
+    let voting = async {
+        let is_voter = |peer: &Peer| member_id(peer.id) == id && peer.is_voter && peer.is_reachable;
+        loop {
+            let peers = with_timeout(member.node.peers()).await?;
+            // A member with a new peer URL needs this request, and so does a leader of 0.4.0.
+            let is_replaced = peers.iter().any(is_observer) && !peers.iter().any(is_voter);
+            if is_replaced && matches!(member.membership().phase(id), Phase::Emptied | Phase::Voter)
+            {
+                change(call, RosterChange::wish(id, wish::VOTE)).await?;
+            }
+            if peers.iter().any(is_voter)
+                && !peers.iter().any(is_observer)
+                && member.membership().phase(id) == Phase::Voter
+            {
+                return Ok(());
+            }
+            sleep(POLL).await;
+        }
+    };
+    timeout(CHANGE_TIMEOUT, voting)
+        .await
+        .map_err(|_| Error::LEARNER_BEHIND)?
 }
 
 pub async fn remove(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Result<Answer> {

@@ -77,7 +77,10 @@ pub async fn text(member: &Member) -> String {
     write_state(&mut text, member);
     write_process(&mut text);
     write_engine(&mut text, &of_engine.ok().flatten().unwrap_or_default());
-    text.0 + &round_trips::metrics() + &call_metrics::metrics() + &crate::limit_hits::metric()
+    text.0
+        + &round_trips::metrics(member.info.id)
+        + &call_metrics::metrics()
+        + &crate::limit_hits::metric()
 }
 
 /// Fetches the engine's metrics.
@@ -121,6 +124,10 @@ fn write_member(text: &mut Text, member: &Member) {
         ("etcd_server_is_learner", (!status.is_voter).into()),
         ("etcd_server_proposals_committed_total", status.committed),
         ("etcd_server_proposals_applied_total", status.applied),
+        (
+            "etcd_server_proposals_pending",
+            member.pending_proposals.load(Ordering::Relaxed),
+        ),
         ("quorate_etcd_state_version", member.version().into()),
         ("quorate_disk_full", status.health.is_disk_full.into()),
         ("quorate_uncounted_voters", uncounted),
@@ -156,6 +163,7 @@ fn write_state(text: &mut Text, member: &Member) {
     ] {
         text.one("gauge", name, value);
     }
+    text.one("counter", "etcd_mvcc_put_total", state.puts);
     let open_port = member.open_peer_port.as_deref();
     let open_port = open_port.filter(|_| store.auth.is_enabled);
     text.fact("quorate_etcd_open_peer_port", "url", open_port);

@@ -1,8 +1,8 @@
-//! Routes the plain HTTP endpoints: version, health probes and metrics.
+//! Routes the plain HTTP endpoints: version, health probes, metrics and the peer port's pages.
 
 use super::member::Member;
 use super::sink::Page;
-use super::{metrics, probes};
+use super::{members, metrics, probes};
 use crate::api::messages::{CLUSTER_VERSION, VERSION};
 use hyper::Uri;
 use rustix::process::{Resource, getrlimit};
@@ -15,14 +15,7 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4";
 pub async fn serve(member: &Member, uri: &Uri) -> Page {
     let query = probes::Query(uri.query().unwrap_or_default());
     let (content_type, (status, text)) = match uri.path() {
-        "/version" => {
-            let all = json!({
-                "etcdserver": VERSION,
-                "etcdcluster": CLUSTER_VERSION,
-                "storage": CLUSTER_VERSION,
-            });
-            (JSON, (200, all.to_string()))
-        }
+        "/version" => (JSON, (200, versions())),
         // Unlike etcd, omit the command line, which can contain secrets.
         "/debug/vars" => {
             let limit = getrlimit(Resource::Nofile).current;
@@ -43,4 +36,33 @@ pub async fn serve(member: &Member, uri: &Uri) -> Page {
         content_type,
         text,
     }
+}
+
+fn versions() -> String {
+    let all = json!({
+        "etcdserver": VERSION,
+        "etcdcluster": CLUSTER_VERSION,
+        "storage": CLUSTER_VERSION,
+    });
+    all.to_string()
+}
+
+/// Updates `/members` and `/version` on the peer port, which the engine serves.
+pub fn publish_for_peers(member: &Member) {
+    let listed = members::listed(member).into_iter().map(|one| {
+        // Like etcd, omit empty fields.
+        let mut entry = json!({ "id": one.id, "peerURLs": one.peer_urls });
+        if one.is_learner {
+            entry["isLearner"] = true.into();
+        }
+        if !one.name.is_empty() {
+            entry["name"] = one.name.into();
+            entry["clientURLs"] = one.client_urls.into();
+        }
+        entry
+    });
+    let listed = serde_json::Value::from_iter(listed).to_string();
+    member
+        .node
+        .publish_peer_pages(vec![("/members", listed), ("/version", versions())]);
 }

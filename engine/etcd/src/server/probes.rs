@@ -2,6 +2,7 @@
 
 use super::maintenance::alarms;
 use super::member::{Member, with_timeout};
+use crate::api::error::Error;
 use crate::api::messages::alarm;
 use futures_util::future::join_all;
 use serde_json::json;
@@ -60,9 +61,9 @@ impl Check {
             }
             Self::SerializableRead => serializable_read(member).await.err(),
             Self::LinearizableRead => linearizable_read(member).await.err(),
-            Self::NonLearner => {
-                (!member.node.status().is_voter).then(|| "not supported for learner".to_owned())
-            }
+            Self::NonLearner if member.node.status().is_voter => None,
+            Self::NonLearner if member.lacks_vote() => Some(Error::NO_VOTE.to_string()),
+            Self::NonLearner => Some("not supported for learner".to_owned()),
         }
     }
 }
@@ -103,6 +104,7 @@ pub async fn health(member: &Member, query: Query<'_>) -> (u16, String) {
         () if counts(alarm::CORRUPT, "CORRUPT") => (503, "ALARM CORRUPT"),
         () if counts(alarm::NOSPACE, "NOSPACE") => (503, "ALARM NOSPACE"),
         () if !is_local && linearizable_read(member).await.is_err() => (503, "RAFT NO LEADER"),
+        () if !is_local && member.lacks_vote() => (503, "VOTE DOES NOT COUNT YET"),
         () => (200, ""),
     };
     let text = json!({ "health": reason.is_empty().to_string(), "reason": reason });

@@ -1,60 +1,168 @@
-//! Keeps this member's entry in the member list current, and detects when the member is ready to
-//! serve or has been removed.
+//! A member's own part in its life cycle: it checks that its ID is its own, keeps its entry in the
+//! member list current, and decides when it is ready to serve or must stop.
 
 use super::member::{Member, random_id, with_timeout};
 use super::tokens::Tokens;
-use crate::api::error::Result;
+use crate::api::error::{Error, Result};
 use crate::api::messages::MemberInfo;
+use crate::state::ids::member_id;
+use crate::state::life_cycle::{Membership, Phase};
 use crate::state::machine::Question;
 use crate::state::roster::{RosterChange, wish};
 use crate::state::store::Announcement;
+use crate::url::{Url, is_same_address};
 use prost::Message;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 const TICK: Duration = Duration::from_millis(100);
-/// How long a newly added member that has caught up waits to become a voter before it serves
-/// clients anyway.
+/// How long a member that has caught up waits for its vote before it serves clients anyway.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long another data directory must fetch under this member's ID before this member gives up.
+/// The leader takes 2.5 s to notice that a process has gone.
+const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Announces this member to the cluster and marks it ready to serve. Runs until the member is
-/// removed.
-pub async fn maintain(member: &Member) {
+/// The reason why a process cannot go on under its member ID.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Departure {
+    Removed,
+    /// Another process runs under the same ID.
+    Duplicate,
+    /// MemberAdd has assigned another ID to this member.
+    ListedUnderOtherId,
+}
+
+/// Waits until the member has caught up with its cluster, and has finished any forced recovery.
+pub async fn catch_up(member: &Member) {
     while let Err(error) = member.node.read(|_| ()).await {
         tracing::warn!("this member serves no keys yet: {error}");
         sleep(5 * TICK).await;
     }
-    let (id, caught_up) = (member.info.id, Instant::now());
+    while member.version() == 0 || !is_alone_if_forced(member).await {
+        sleep(TICK / 10).await;
+    }
+}
+
+/// Announces a member that has caught up, and marks it ready to serve. `has_served` says whether
+/// its data directory has served clients before.
+pub async fn maintain(member: &Member, has_served: bool) -> Departure {
     if let Tokens::Simple(ttl) = member.tokens {
         member.machine.lock().sessions.begin(ttl);
     }
-    for round in 0_u64.. {
-        let roster = member.machine.lock().store.roster.clone();
-        let (is_voter, wish) = (member.node.status().is_voter, roster.wish_of(id));
-        if roster.removed.contains(&id) {
-            // Keep running while still a voter: the quorum may need this member to commit its
-            // removal.
-            if !is_voter {
-                return (member.condition).send_modify(|condition| condition.is_removed = true);
-            }
-        } else {
-            // On failure, the next iteration retries.
-            let is_listed = announce(member, is_voter, wish, round).await.is_ok();
-            let is_awaited = wish == wish::VOTE && caught_up.elapsed() < PROMOTION_TIMEOUT;
-            if is_listed
-                && !is_awaited
-                && !member.cluster.initialized()
-                && is_alone_if_forced(member).await
+    let (mut listed_since, mut contested_since, mut round) = (None, None, 0_u64);
+    loop {
+        let (membership, is_voter) = (member.membership(), member.node.status().is_voter);
+        let phase = membership.phase(member.info.id);
+        // A removed voter keeps running, because the quorum may need it to commit its removal.
+        if !is_voter && let Some(departure) = departure(member, &membership, has_served) {
+            return departure;
+        }
+        let is_new = !has_served && listed_since.is_none();
+        match is_contested(member, phase, is_voter).await {
+            Ok(true)
+                if contested_since.get_or_insert_with(Instant::now).elapsed()
+                    > DUPLICATE_TIMEOUT =>
             {
-                let cluster = &member.machine.lock().store.cluster;
-                let _ = member.cluster.set((cluster.id, cluster.earlier_terms));
+                return Departure::Duplicate;
+            }
+            Ok(true) => {}
+            Err(_) => contested_since = None,
+            Ok(false) if is_new && !is_voter && is_stranger(&member.info, &membership) => {
+                contested_since = None;
+                if round.is_multiple_of(50) {
+                    warn_of_other_url(&member.info);
+                }
+            }
+            Ok(false) => {
+                contested_since = None;
+                // On failure, the next iteration retries.
+                if phase != Phase::Removed && announce(member, is_voter, phase, round).await.is_ok()
+                {
+                    update_readiness(member, *listed_since.get_or_insert_with(Instant::now));
+                }
             }
         }
+        round += 1;
         sleep(TICK).await;
     }
 }
 
-async fn announce(member: &Member, is_voter: bool, wish: i32, round: u64) -> Result<()> {
+fn warn_of_other_url(own: &MemberInfo) {
+    tracing::warn!(
+        "the member {} is listed with another peer URL. If this process replaces it, run `etcdctl \
+         member update {:x} --peer-urls={}`. Otherwise give it its own --name and an empty \
+         --data-dir",
+        own.name,
+        own.id,
+        own.peer_urls[0]
+    );
+}
+
+fn update_readiness(member: &Member, listed_since: Instant) {
+    let lacks_vote = member.lacks_vote();
+    member.condition.send_if_modified(|known| {
+        std::mem::replace(&mut known.lacks_vote, lacks_vote) != lacks_vote
+    });
+    if !lacks_vote || listed_since.elapsed() > PROMOTION_TIMEOUT {
+        let cluster = &member.machine.lock().store.cluster;
+        let _ = member.cluster.set((cluster.id, cluster.earlier_terms));
+    }
+}
+
+/// Returns why a member without a vote must leave, if it must.
+fn departure(member: &Member, membership: &Membership, has_served: bool) -> Option<Departure> {
+    let own = &member.info;
+    let has_other_entry = || {
+        let is_own = |entry: &MemberInfo| {
+            entry.id != own.id
+                && membership.phase(entry.id) != Phase::Guest
+                && (entry.name.is_empty() || !has_served)
+                && has_peer_url(entry, &own.peer_urls[0])
+        };
+        membership.list().iter().any(is_own)
+    };
+    match membership.phase(own.id) {
+        Phase::Removed if has_served || member.cluster.initialized() => Some(Departure::Removed),
+        Phase::Removed | Phase::Guest if has_other_entry() => Some(Departure::ListedUnderOtherId),
+        Phase::Removed => Some(Departure::Removed),
+        _ => None,
+    }
+}
+
+pub fn has_peer_url(entry: &MemberInfo, peer_url: &str) -> bool {
+    let mut urls = entry.peer_urls.iter().filter_map(|url| url.parse().ok());
+    peer_url
+        .parse::<Url>()
+        .is_ok_and(|own| urls.any(|url| is_same_address(&url, &own)))
+}
+
+/// Returns whether a new data directory has only its name in common with the listed member. It
+/// must not take that member's place, which may just be restarting, unless the operator says so.
+fn is_stranger(own: &MemberInfo, membership: &Membership) -> bool {
+    let is_elsewhere = |entry: &MemberInfo| {
+        entry.id == own.id && !entry.name.is_empty() && !has_peer_url(entry, &own.peer_urls[0])
+    };
+    !matches!(membership.phase(own.id), Phase::Guest | Phase::Joining)
+        && membership.list().iter().any(is_elsewhere)
+}
+
+/// Returns whether another data directory with a better claim fetches under this member's ID. A
+/// voter has a better claim than an observer, and a member that serves than one that starts.
+async fn is_contested(member: &Member, phase: Phase, is_voter: bool) -> Result<bool> {
+    let serves = member.cluster.initialized();
+    if is_voter || serves && matches!(phase, Phase::Guest | Phase::Learner) {
+        return Ok(false);
+    }
+    let mut peers = match member.node.peers().await {
+        // A leader of release 0.3.0 does not list its peers.
+        Err(_) if member.version() < 2 => return Ok(false),
+        peers => peers.map_err(Error::from)?,
+    };
+    peers.retain(|peer| member_id(peer.id) == member.info.id && peer.is_reachable);
+    Ok(peers.iter().any(|peer| peer.is_voter) || !serves && peers.len() > 1)
+}
+
+async fn announce(member: &Member, is_voter: bool, phase: Phase, round: u64) -> Result<()> {
     let own = MemberInfo {
         is_learner: !is_voter,
         ..member.info.clone()
@@ -69,16 +177,17 @@ async fn announce(member: &Member, is_voter: bool, wish: i32, round: u64) -> Res
     if member.machine.lock().store.cluster.members.contains(&own) {
         return Ok(());
     }
-    if own.is_learner && wish == 0 {
+    if own.is_learner && phase == Phase::Guest {
         tracing::warn!(
-            "member {0:x} is no voter. `etcdctl member promote {0:x}` or `quorate quorum reassign` \
-             makes it one",
+            "member {0:x} is no voter. `etcdctl member add`, `etcdctl member promote {0:x}` or \
+             `quorate quorum reassign` makes it one",
             own.id
         );
     }
     let announcement = Announcement {
         member: Some(own),
-        cluster_id: random_id().unsigned_abs(),
+        // etcdctl would pad an ID of fewer than 16 digits with spaces.
+        cluster_id: random_id().unsigned_abs() | 1 << 62,
         follows_update: member.follows_update,
     };
     let proposal = member.propose(|command| command.announce = Some(announcement.into()));

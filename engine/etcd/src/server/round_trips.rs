@@ -3,8 +3,9 @@
 //! A TCP connect takes one round trip and is answered by the peer's kernel. The measurement
 //! therefore does not depend on the peer's load, and needs no additional protocol.
 
-use super::member::{Member, member_id, with_timeout};
+use super::member::{Member, with_timeout};
 use super::members;
+use crate::state::ids::member_id;
 use crate::url::Url;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -27,6 +28,8 @@ struct Link {
     count: u64,
     sum: Duration,
     failures: u64,
+    /// Whether the latest probe has succeeded.
+    is_active: bool,
 }
 
 /// The round-trip statistics of each peer, keyed by member ID.
@@ -74,7 +77,8 @@ async fn measure_once(member: &Member) {
     for (other, time) in others.iter().zip(times) {
         let (link, time) = (links.entry(other.id).or_default(), time.ok().flatten());
         let is_silent = heard.as_ref().is_some_and(|ids| !ids.contains(&other.id));
-        link.failures += u64::from(time.is_none() || is_silent);
+        link.is_active = time.is_some() && !is_silent;
+        link.failures += u64::from(!link.is_active);
         if let Some(time) = time {
             link.note(time);
         }
@@ -104,7 +108,8 @@ fn time_of_connect(url: &str) -> Option<Duration> {
 
 /// Returns the peer round-trip metrics in Prometheus text format. The `To` label is the peer's
 /// member ID in hex, as etcdctl prints it.
-pub fn metrics() -> String {
+pub fn metrics(own_id: u64) -> String {
+    const ACTIVE: &str = "etcd_network_active_peers";
     const TIME: &str = "etcd_network_peer_round_trip_time_seconds";
     const FAILURES: &str = "etcd_network_peer_sent_failures_total";
     let mut times = format!(
@@ -115,7 +120,10 @@ pub fn metrics() -> String {
         "# HELP {FAILURES} Such connects that failed, or whose member the leader did not hear.\n\
          # TYPE {FAILURES} counter\n"
     );
+    let mut active = format!("# TYPE {ACTIVE} gauge\n");
     for (id, link) in &*LINKS.lock() {
+        let is_active = u8::from(link.is_active);
+        active += &format!("{ACTIVE}{{Local=\"{own_id:x}\",Remote=\"{id:x}\"}} {is_active}\n");
         let (to, count, sum) = (format!("To=\"{id:x}\""), link.count, link.sum.as_secs_f64());
         for (bound, within) in bounds().zip(link.buckets) {
             let bound = bound.as_micros() as f64 / 1e6;
@@ -125,5 +133,5 @@ pub fn metrics() -> String {
         times += &format!("{TIME}_sum{{{to}}} {sum}\n{TIME}_count{{{to}}} {count}\n");
         failures += &format!("{FAILURES}{{{to}}} {}\n", link.failures);
     }
-    times + &failures
+    times + &failures + &active
 }

@@ -4,7 +4,7 @@
 use super::directory::FirstFlags;
 use super::flags::Flags;
 use crate::api::messages::MemberInfo;
-use crate::server::member::member_id;
+use crate::state::ids::{member_id, node_id};
 use crate::url::Url;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,10 @@ pub struct Cluster {
     /// The peer URLs of the other initial voters, or of the cluster being joined, keyed by member
     /// name.
     pub others: BTreeMap<String, Url>,
+    /// The peer URLs of all other members in the current `--initial-cluster`.
+    pub flagged_others: Vec<Url>,
     pub first: FirstFlags,
     pub is_first_start: bool,
-}
-
-/// Derives a nine-digit node ID from a member name. The ID is persisted, so this function must not
-/// change between releases.
-pub fn node_id(name: &str) -> i32 {
-    (100_000_000 + siphasher::sip::SipHasher13::new().hash(name.as_bytes()) % 900_000_000) as i32
 }
 
 /// Parses `--initial-cluster` into a peer URL for each member name. If a name has several URLs, the
@@ -99,6 +95,7 @@ impl Cluster {
         let wanted = wanted.and_then(|all| all.into_iter().next());
         let mut given = flags.parse("initial-cluster", members)?.unwrap_or_default();
         let listed = given.remove(&name);
+        let flagged_others = given.values().cloned().collect();
         let mut first = match stored {
             Some(first) => first,
             None if listed.is_none() && !given.is_empty() => {
@@ -154,6 +151,9 @@ impl Cluster {
         if first.cluster.is_empty() {
             first.cluster = format!("{name}={flagged}");
         }
+        if first.cluster_id.is_none() {
+            first.others = others.values().map(Url::to_string).collect();
+        }
         let mut advertised = first.after_move(flagged.clone());
         // The member may not yet have seen the MemberUpdate that switches it to https.
         advertised.is_tls |= listener.is_tls && !is_first_start;
@@ -164,6 +164,7 @@ impl Cluster {
             advertised,
             flagged,
             others,
+            flagged_others,
             first,
             is_first_start,
         };
@@ -204,8 +205,37 @@ impl Cluster {
     /// Reduces the initial cluster to this member alone.
     pub fn leave_others_out(&mut self) {
         self.others.clear();
+        self.first.others.clear();
         self.first.cluster = format!("{}={}", self.first.name, self.flagged);
         self.first.joins = false;
+    }
+
+    /// Returns the settings with which this member joins the `listed` members from scratch.
+    pub fn flags_to_join(&self, listed: &[MemberInfo]) -> FirstFlags {
+        let own_urls = [&self.flagged, &self.advertised].map(Url::to_string);
+        let others = listed
+            .iter()
+            .filter(|one| one.name != self.name)
+            .filter_map(|one| {
+                let url = one
+                    .peer_urls
+                    .first()
+                    .filter(|url| !own_urls.contains(url))?;
+                // A member that has never started has no name, so all are named by their IDs.
+                Some(format!(",{:x}={url}", one.id))
+            });
+        FirstFlags {
+            name: self.name.clone(),
+            cluster: format!(
+                "{}={}{}",
+                self.name,
+                self.flagged,
+                String::from_iter(others)
+            ),
+            joins: true,
+            moved: self.first.moved.clone(),
+            ..FirstFlags::default()
+        }
     }
 
     /// Formats the members for the engine's configuration, as `ID@HOST:PORT,..`.

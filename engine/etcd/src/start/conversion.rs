@@ -10,7 +10,8 @@
 use super::directory::{
     self, BACKUP, FIRST_FLAGS, FirstFlags, INITIAL_MEMBERS, RESTORING, sync_dir,
 };
-use super::member_folder::{self, MEMBER, Owner};
+use super::layout::{self, DATABASE, ENGINE_LOG, ENGINE_META, Layout, MEMBER};
+use super::member_folder::{self, Owner};
 use super::wal::{self, InitialCluster};
 use crate::state::backup::{self, Backup};
 use rustix::fs::{FlockOperation, flock};
@@ -20,10 +21,6 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-const DATABASE: &str = "member/snap/db";
-/// The engine's metadata file, whose presence means that the log has been initialized.
-const ENGINE_META: &str = "meta.properties";
-const ENGINE_LOG: &str = "__cluster_metadata-0";
 const SCRATCH: &str = "conversion.unfinished";
 
 /// The startup information found in a data directory.
@@ -32,11 +29,14 @@ pub struct Found {
     /// by etcdutl.
     pub flags: Option<FirstFlags>,
     pub is_first_start: bool,
+    /// The layout of the existing data, if there is any.
+    pub layout: Option<Layout>,
 }
 
 /// Converts or resets the data directory if etcd's tools have restored or wiped it, and reads its
 /// stored settings. `wal_dir` is the value of `--wal-dir`.
 pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
+    layout::check_depth(dir)?;
     if ["snap", "wal"].iter().any(|name| dir.join(name).exists()) {
         return Err(refusal(dir, "it has the layout of etcd 2"));
     }
@@ -46,6 +46,13 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
              and run it again",
             dir.display()
         ));
+    }
+    if let Some(target) = Layout::unfinished_move(dir) {
+        let _locks = lock(dir)?;
+        target.finish_move(dir)?;
+    }
+    if member_folder::owner(dir)? == Owner::Quorate {
+        layout::check_no_database(dir)?;
     }
     if member_folder::owner(dir)? == Owner::Etcd || is_wiped(dir)? {
         let _locks = lock(dir)?;
@@ -61,13 +68,19 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
         }
     }
     check_folder_fits(dir)?;
-    set_unfinished_log_aside(dir)?;
-    let (flags, is_first_start) = match directory::first_flags(dir)? {
+    let layout = Layout::found_in(dir)?.or(match member_folder::owner(dir)? {
+        Owner::Placeholder => Some(Layout::Flat),
+        Owner::Quorate => Some(Layout::Nested),
+        Owner::Nobody | Owner::Etcd => None,
+    });
+    let files = layout.unwrap_or(Layout::Flat).files(dir);
+    set_unfinished_log_aside(dir, &files)?;
+    let (flags, is_first_start) = match directory::first_flags(&files)? {
         None => (directory::read_flags(&dir.join(INITIAL_MEMBERS))?, true),
         stored => (stored, false),
     };
-    let is_converted = is_first_start && flags.is_some();
-    if is_converted && !dir.join(BACKUP).exists() && !dir.join(ENGINE_META).exists() {
+    let is_converted = is_first_start && flags.as_ref().is_some_and(|flags| !flags.joins);
+    if is_converted && !dir.join(BACKUP).exists() && !files.join(ENGINE_META).exists() {
         return Err(format!(
             "{} has {INITIAL_MEMBERS}, but {BACKUP} is missing. Restore into an empty \
              directory again",
@@ -77,20 +90,22 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     Ok(Found {
         flags,
         is_first_start,
+        layout,
     })
 }
 
 /// Moves aside a partial log left by a crash while restoring a backup, so that the restore can
 /// start over.
-fn set_unfinished_log_aside(dir: &Path) -> Result<(), String> {
-    let has = |name: &str| dir.join(name).exists();
-    let is_unfinished = || has(BACKUP) && has(ENGINE_LOG) && !has(ENGINE_META) && !has(FIRST_FLAGS);
+fn set_unfinished_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
+    let has = |name: &str| files.join(name).exists();
+    let is_unfinished =
+        || dir.join(BACKUP).exists() && has(ENGINE_LOG) && !has(ENGINE_META) && !has(FIRST_FLAGS);
     if !is_unfinished() {
         return Ok(());
     }
     let _locks = lock(dir)?;
     if is_unfinished() {
-        let aside = move_aside(dir, "unfinished", &[ENGINE_LOG.into()]);
+        let aside = move_aside(files, "unfinished", &[ENGINE_LOG.into()]);
         let aside = aside.map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
         tracing::warn!(
             "the first start was interrupted, and begins again. Remove {} once the cluster serves",
@@ -100,12 +115,12 @@ fn set_unfinished_log_aside(dir: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Fails if the `member` directory is an old copy or comes from another data directory.
+/// Fails if a placeholder `member` directory is an old copy or comes from another data directory.
 ///
-/// With etcd, a copy of `member` is a backup. Here it holds no data, so starting would falsely
-/// suggest that the copy had been restored.
+/// With etcd, a copy of `member` is a backup. A placeholder holds no data, so starting would
+/// falsely suggest that the copy had been restored.
 fn check_folder_fits(dir: &Path) -> Result<(), String> {
-    if member_folder::owner(dir)? != Owner::Quorate {
+    if member_folder::owner(dir)? != Owner::Placeholder {
         return Ok(());
     }
     let fits = match directory::first_flags(dir)?.and_then(|first| first.member_folder) {
@@ -128,7 +143,7 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
 /// Returns whether the `member` directory that quorate-etcd created has been removed or replaced.
 pub fn is_wiped(dir: &Path) -> Result<bool, String> {
     let had_ours = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
-    Ok(had_ours && member_folder::owner(dir)? != Owner::Quorate)
+    Ok(had_ours && member_folder::owner(dir)? != Owner::Placeholder)
 }
 
 fn refusal(dir: &Path, cause: &str) -> String {
@@ -142,10 +157,15 @@ fn refusal(dir: &Path, cause: &str) -> String {
 
 /// Locks the data directory against a concurrent conversion, a running member and a running etcd,
 /// without creating any file.
-fn lock(dir: &Path) -> Result<Vec<File>, String> {
+pub fn lock(dir: &Path) -> Result<Vec<File>, String> {
     let mut locks = Vec::new();
-    for path in [dir.to_owned(), dir.join(".lock"), dir.join(DATABASE)] {
-        if !path.exists() {
+    for path in [
+        dir.to_owned(),
+        dir.join(".lock"),
+        Layout::Nested.files(dir).join(".lock"),
+        dir.join(DATABASE),
+    ] {
+        if !path.is_file() && path != dir {
             continue;
         }
         let cannot = |error: io::Error| format!("cannot lock {}: {error}", path.display());
@@ -235,31 +255,43 @@ fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<
     Ok(())
 }
 
-fn is_own(name: &str) -> bool {
-    let whole = [
-        ENGINE_META,
-        ENGINE_LOG,
-        "commands.properties",
-        "flush-method",
-        INITIAL_MEMBERS,
-    ];
-    whole.contains(&name) || name.starts_with("state-") || name.starts_with("quorate-")
+/// Moves the data of a stopped member aside, so that its next start joins with the settings `flags`.
+pub fn reset_to_join(dir: &Path, layout: Layout, flags: &FirstFlags) -> Result<(), String> {
+    let _locks = lock(dir)?;
+    directory::write_whole(&dir.join(INITIAL_MEMBERS), |file| {
+        Ok(serde_json::to_writer(file, flags)?)
+    })?;
+    let steps = || {
+        let mut names = Vec::from_iter(dir.join(MEMBER).exists().then(|| MEMBER.into()));
+        if layout == Layout::Flat {
+            names.extend(layout::own_files(dir)?);
+        }
+        move_aside(dir, "wiped", &names)
+    };
+    let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
+    tracing::warn!(
+        "this member joins its cluster with an empty directory. Its old data is in {}. Remove that \
+         folder once the member is healthy",
+        aside.display()
+    );
+    Ok(())
 }
 
 /// Moves quorate-etcd's data files into a `wiped-N` subdirectory. Unrelated files stay, because the
 /// data directory may be the root of a volume.
 fn set_own_files_aside(dir: &Path) -> Result<(), String> {
     let steps = || {
-        let names = dir.read_dir()?.map(|entry| Ok(entry?.file_name()));
-        let mut names = names.collect::<io::Result<Vec<_>>>()?;
-        names.retain(|name| name.to_str().is_some_and(is_own));
-        // Move this file last: as long as it exists, the next start resumes the cleanup.
-        names.push(FIRST_FLAGS.into());
+        let mut names = Vec::from_iter(
+            dir.join(INITIAL_MEMBERS)
+                .exists()
+                .then(|| INITIAL_MEMBERS.into()),
+        );
+        names.extend(layout::own_files(dir)?);
         move_aside(dir, "wiped", &names)
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
-        "the folder `member` was removed or replaced, so this member starts empty. Its old data is \
+        "the folder `member` was removed or replaced, so the data next to it is not used. It is \
          in {}. Remove that folder once the cluster serves",
         aside.display()
     );
@@ -274,10 +306,6 @@ fn move_aside(dir: &Path, label: &str, names: &[OsString]) -> io::Result<PathBuf
     let aside = aside.expect("the numbers have no end");
     fs::create_dir_all(&aside)?;
     sync_dir(dir)?;
-    for name in names {
-        fs::rename(dir.join(name), aside.join(name))?;
-        sync_dir(&aside)?;
-        sync_dir(dir)?;
-    }
+    layout::rename_durably(dir, &aside, names)?;
     Ok(aside)
 }

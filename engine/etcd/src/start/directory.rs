@@ -8,14 +8,16 @@ use std::path::{Path, absolute};
 
 /// The name of the backup file that the first start restores into the log and then deletes.
 pub const BACKUP: &str = "restore.backup";
-/// The name of the file that lists the initial members given to `etcdutl snapshot restore`. The
-/// first start deletes it.
+/// The name of the file with the cluster settings for a first start that must ignore its flags,
+/// after `etcdutl snapshot restore` or before a member rejoins. That start deletes it.
 pub const INITIAL_MEMBERS: &str = "restore.json";
 /// The name of a marker directory that exists while the `restore` command runs.
 pub const RESTORING: &str = "restore.unfinished";
 pub const FIRST_FLAGS: &str = "first-flags.json";
+/// The name of the file outside `member` by which a start recognizes a copy of that directory.
+pub const WITNESS: &str = "member-mark.json";
 
-/// An identifier that ties the placeholder `member` directory to its data directory.
+/// An identifier that ties the `member` directory to its data directory.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Mark {
     pub random: i64,
@@ -28,7 +30,7 @@ impl Mark {
     /// Returns whether this identifier belongs to the same data directory as `noted`, and has an
     /// equal or higher start count.
     ///
-    /// `self` comes from the `member` subdirectory, and `noted` is the copy in `first-flags.json`.
+    /// `self` comes from the `member` subdirectory, and `noted` is the copy outside of it.
     /// The subdirectory is updated first, so its count can be ahead after a crash.
     pub fn follows(self, noted: Self) -> bool {
         self.random == noted.random && self.starts >= noted.starts
@@ -60,6 +62,12 @@ pub struct FirstFlags {
     /// The peer URLs of other members, as set by membership RPCs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<String>,
+    /// The identifier of the `member` directory, if this file is inside it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_mark: Option<Mark>,
+    /// The peer URLs of all other members that this member last saw in the list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<String>,
 }
 
 /// Reads the settings stored at the first start. Returns `None` if the member has never started.
@@ -90,18 +98,16 @@ pub fn create(dir: &Path) -> Result<(), String> {
         .map_err(|error| format!("cannot create {}: {error}", dir.display()))
 }
 
-/// Persists the flags of the first start and deletes the restore files. Call this once the engine
-/// has created its log.
-pub fn note_start(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
-    write_whole(&dir.join(FIRST_FLAGS), |file| {
+/// Persists the flags of the first start in `files`, and deletes the restored backup in `dir`. Call
+/// this once the engine has created its log.
+pub fn note_start(dir: &Path, files: &Path, flags: &FirstFlags) -> Result<(), String> {
+    write_whole(&files.join(FIRST_FLAGS), |file| {
         if dir.join(BACKUP).exists() {
             fs::remove_file(dir.join(BACKUP))?;
+            sync_dir(dir)?;
         }
         Ok(serde_json::to_writer(file, flags)?)
-    })?;
-    // Errors are ignored, because this file is never read again.
-    let _ = fs::remove_file(dir.join(INITIAL_MEMBERS));
-    Ok(())
+    })
 }
 
 /// Changes the stored flags of a member that has started.

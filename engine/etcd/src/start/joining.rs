@@ -2,18 +2,16 @@
 //! ID mismatch or a split cluster.
 
 use super::cluster::Cluster;
+use super::layout::Layout;
 use super::node::BOOTSTRAP;
-use crate::api::messages::MemberInfo;
-use crate::server::member::{Member, member_id, node_id_of};
-use crate::server::members::listed;
+use super::notices;
+use crate::server::member::Member;
+use crate::server::registration::has_peer_url;
+use crate::state::ids::{member_id, node_id, node_id_of};
 use crate::state::machine::{Listing, Question};
-use crate::url::Url;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use prost::Message;
 use quorate_engine::{Config, Error, Peer};
-use std::collections::BTreeSet;
-use std::net::ToSocketAddrs;
-use std::path::Path;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -24,56 +22,54 @@ pub const PEER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const STARTUP_QUERY_TIMEOUT: Duration = Duration::from_millis(300);
 const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks the cluster for this joining member's node ID, matching first by the peer URL given to
-/// MemberAdd and then by name.
+/// Asks the cluster for a joining member's node ID, and for the layout of its data directory.
 ///
-/// Returns `None` if neither matches, in which case the ID is derived from the name.
-pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<Option<i32>, String> {
+/// The member is found by the peer URL given to MemberAdd, by its name, or else by a listed peer
+/// URL. If none matches, the ID is `None`, and is then derived from the name.
+pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>, Layout), String> {
     let Listing {
         members,
         is_removed,
+        state_version,
+        leader,
         ..
     } = ask(config, cluster.id).await?;
-    let found = members.iter().find(|one| is_free_seat(one, cluster));
-    match found.or(members.iter().find(|one| one.name == cluster.name)) {
-        Some(own) => Ok(node_id_of(own.id)),
-        None if is_removed => Err(format!(
-            "the member {0} was removed. Run `etcdctl member add {0} --peer-urls={1}` first",
-            cluster.name, cluster.advertised
-        )),
-        // A renamed member keeps the ID derived from its original name.
-        None if members.iter().any(|one| one.id == member_id(cluster.id)) => Err(format!(
-            "another member has the id of the name {0}. Run `etcdctl member add {0} \
-             --peer-urls={1}` first",
-            cluster.name, cluster.advertised
-        )),
-        None => Ok(None),
+    let (name, url) = (&cluster.name, cluster.advertised.to_string());
+    let layout = Layout::of_version(state_version);
+    let reserved = members
+        .iter()
+        .find(|one| one.name.is_empty() && has_peer_url(one, &url));
+    // An entry from a start before MemberAdd may still be listed, under the ID of the name.
+    let named = members
+        .iter()
+        .filter(|one| one.name == *name)
+        .min_by_key(|one| {
+            (
+                !one.peer_urls.contains(&url),
+                one.id == member_id(cluster.id),
+            )
+        });
+    let renamed = members.iter().find(|one| has_peer_url(one, &url));
+    if let Some(own) = reserved.or(named).or(renamed) {
+        if own.id == member_id(leader) {
+            return Err(notices::duplicate(own.id, name));
+        }
+        return Ok((node_id_of(own.id), layout));
     }
-}
-
-/// Returns whether `entry` was created by MemberAdd for this member's peer URL and has not been
-/// claimed yet.
-fn is_free_seat(entry: &MemberInfo, cluster: &Cluster) -> bool {
-    let mut urls = entry.peer_urls.iter().filter_map(|url| url.parse().ok());
-    entry.name.is_empty() && urls.any(|url| is_same_address(&url, &cluster.advertised))
-}
-
-/// Fails if MemberAdd reserved an ID for this member but it started as a non-voter under another
-/// ID.
-///
-/// This happens without `--initial-cluster-state=existing`, and the member would never become a
-/// voter.
-pub fn check_seat_is_taken(member: &Member, cluster: &Cluster, dir: &Path) -> Result<(), String> {
-    let is_missed = |one: &&MemberInfo| one.id != member.info.id && is_free_seat(one, cluster);
-    match listed(member).iter().find(is_missed) {
-        Some(seat) if !member.node.status().is_voter => Err(format!(
-            "`etcdctl member add` has given {} the id {:x}, but this member has another one. Empty \
-             {}, and start with --initial-cluster-state=existing",
-            cluster.advertised,
-            seat.id,
-            dir.display()
-        )),
-        _ => Ok(()),
+    let remedy = format!("Run `etcdctl member add {name} --peer-urls={url}` first");
+    if is_removed
+        || ask(config, node_id(&cluster.advertised.address()))
+            .await?
+            .is_removed
+    {
+        Err(format!("the member {name} was removed. {remedy}"))
+    } else if members.iter().any(|one| one.id == member_id(cluster.id)) {
+        // A renamed member keeps the ID derived from its original name.
+        Err(format!(
+            "another member has the id of the name {name}. {remedy}"
+        ))
+    } else {
+        Ok((None, layout))
     }
 }
 
@@ -165,7 +161,7 @@ async fn misses_a_voter(member: &Member) -> bool {
 
 /// Fetches the member list from the leader, through `addresses`. Returns an empty list if no leader
 /// responds.
-async fn listing_at(config: &Config, addresses: String, id: i32) -> Listing {
+pub async fn listing_at(config: &Config, addresses: String, id: i32) -> Listing {
     let config = config.clone().set(BOOTSTRAP, addresses);
     let response = config.ask_leader(question(id)).await;
     Listing::decode(&*response.unwrap_or_default()).unwrap_or_default()
@@ -187,14 +183,12 @@ async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
             // A cluster whose leader runs release 0.3 has no MemberAdd.
             Err(Error::Invalid(_)) => return Ok(Listing::default()),
             Err(Error::Setup(text)) => return Err(text),
-            Err(error) => tracing::warn!("this member waits for the cluster to join: {error}"),
+            Err(error) => tracing::warn!(
+                "this member waits for the cluster to join: {error}. It cannot vote until it has \
+                 caught up with a leader. Check --initial-cluster, and start the other voters. If \
+                 most are lost for good, start one that has its data with --force-new-cluster"
+            ),
         }
         sleep(Duration::from_millis(500)).await;
     }
-}
-
-pub fn is_same_address(one: &Url, other: &Url) -> bool {
-    let addresses =
-        |url: &Url| BTreeSet::from_iter(url.address().to_socket_addrs().into_iter().flatten());
-    one == other || one.port == other.port && !addresses(one).is_disjoint(&addresses(other))
 }

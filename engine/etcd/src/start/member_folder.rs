@@ -1,10 +1,11 @@
-//! A placeholder for the `member` directory in which etcd keeps its data.
+//! The placeholder `member` directory of state version 2, which keeps its data outside of it.
 //!
 //! Installers treat `member/wal` as evidence of an earlier start, and delete `member` to wipe a
 //! member, so quorate-etcd creates the directory too. Its `snap` entry is a regular file, which
 //! makes etcd fail before it writes anything.
 
 use super::directory::{self, Mark, sync_dir};
+use super::layout::{DATABASE, Layout, MEMBER};
 use crate::server::member::{Member, random_id};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -13,7 +14,6 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
-pub const MEMBER: &str = "member";
 const TICK: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(10);
 const UNFINISHED: &str = "member.unfinished";
@@ -28,6 +28,8 @@ const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cann
 pub enum Owner {
     /// The `member` directory is missing or empty.
     Nobody,
+    Placeholder,
+    /// The directory has the nested layout.
     Quorate,
     Etcd,
 }
@@ -41,17 +43,23 @@ pub fn owner(dir: &Path) -> Result<Owner, String> {
         }
         Err(error) => Err(format!("cannot read {}: {error}", member.display())),
         Ok(None) => Ok(Owner::Nobody),
-        Ok(_) if member.join("snap").is_file() => Ok(Owner::Quorate),
+        Ok(_) if Layout::Nested.has_data(dir) || dir.join(DATABASE).is_dir() => Ok(Owner::Quorate),
+        // A first start may have been killed while it created the directories.
+        Ok(_) if is_bare(&member) => Ok(Owner::Nobody),
+        Ok(_) if member.join("snap").is_file() => Ok(Owner::Placeholder),
         Ok(_) => Ok(Owner::Etcd),
     }
+}
+
+/// Returns whether `member` contains nothing but an empty directory `snap`.
+fn is_bare(member: &Path) -> bool {
+    let count = |dir: &Path| dir.read_dir().map(Iterator::count).ok();
+    count(member) == Some(1) && count(&member.join("snap")) == Some(0)
 }
 
 /// Creates or updates the `member` directory, and returns whether that succeeded. Does nothing at
 /// state version 1, because release 0.3.0 rejects a data directory that contains it.
 pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
-    while member.version() == 0 {
-        sleep(TICK).await;
-    }
     if member.version() < 2 {
         return false;
     }
@@ -73,7 +81,7 @@ pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
 fn make(dir: &Path) -> Result<(), String> {
     let is_noted = directory::first_flags(dir)?.is_some_and(|first| first.member_folder.is_some());
     let mark = match owner(dir)? {
-        Owner::Quorate => {
+        Owner::Placeholder => {
             let mut mark = mark(dir)?;
             mark.starts += 1;
             let path = dir.join(MEMBER).join(MARKED);

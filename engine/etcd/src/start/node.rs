@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::flags::Flags;
+use super::layout::Layout;
 use super::{directory, peer_tls, ports};
 use crate::state::machine::Machine;
 use quorate_engine::{Config, Node};
@@ -10,6 +11,10 @@ use std::path::Path;
 
 pub const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const ANY_FILE_SYSTEM: &str = "log.dirs.any.file.system";
+/// The end of each message of the engine about files that do not fit together.
+const DAMAGE_ADVICE: &str = "in docs/repair.md)";
+const MIXED_COPY: &str = "If you copied a backup over this directory, newer files are still mixed \
+                          with it. Move the directory away, and put the backup into an empty one";
 
 /// The engine configuration and peer TLS state, before deciding whether to format or restore an
 /// empty data directory.
@@ -74,33 +79,42 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
 
 pub fn start(
     dir: &Path,
+    layout: Layout,
     cluster: &Cluster,
     Setup { mut config, peers }: Setup,
     machine: Machine,
 ) -> Result<Node<Machine>, Box<dyn Error>> {
+    let files = layout.files(dir);
     config = config.set("node.id", cluster.id);
+    if layout == Layout::Nested {
+        config = config.set("metadata.log.dir", std::path::absolute(&files)?.display());
+    }
     let backup = dir.join(directory::BACKUP);
     config = match (cluster.is_first_start, backup.exists()) {
         (true, true) => config.restore_if_empty(backup),
         (true, false) => config.format_if_empty(),
         (false, _) => config,
     };
-    directory::create(dir)?;
+    layout.create(dir)?;
     let node = Node::start(config, machine)
         .map_err(|error| peers.with_real_paths(with_etcd_flag_names(&error.to_string())))?;
     peers.save_certificate();
     if cluster.is_first_start {
-        directory::note_start(dir, &cluster.first)?;
+        directory::note_start(dir, &files, &cluster.first)?;
     } else if cluster.first.is_removed {
-        directory::update(dir, |first| first.is_removed = false)?;
+        directory::update(&files, |first| first.is_removed = false)?;
     }
+    // The file is usually absent, and is never read once the flags are stored.
+    let _ = std::fs::remove_file(dir.join(directory::INITIAL_MEMBERS));
     Ok(node)
 }
 
 /// Replaces the engine's setting names in an error message with the corresponding etcd flags.
 fn with_etcd_flag_names(message: &str) -> String {
+    let message = message.replace(DAMAGE_ADVICE, &format!("{DAMAGE_ADVICE}. {MIXED_COPY}"));
     let message = message.replace("Config::format_if_empty", "an empty directory");
     let message = message.replace("Config::recover_alone", "--force-new-cluster");
+    let message = message.replace("Config::assume_stopped", "--assume-stopped");
     let parts = message.split(ANY_FILE_SYSTEM);
     let parts: Vec<_> = parts
         .map(|part| part.replace("log.dirs", "--data-dir"))

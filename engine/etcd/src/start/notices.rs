@@ -23,6 +23,22 @@ pub fn log_removal_by_peer(dir: &Path, address: &str) {
     );
 }
 
+/// Returns the error for a process whose member ID another running process has.
+pub fn duplicate(id: u64, name: &str) -> String {
+    format!(
+        "member {id:x} has already been bootstrapped: another process runs as {name}. Stop that \
+         process, or give this one its own --name and an empty --data-dir"
+    )
+}
+
+pub fn warn_of_empty_backups(dir: &Path) {
+    tracing::warn!(
+        "a copy of the folder `member` is no backup, because the data lies next to it. Copy all of \
+         {}, or run `quorate-etcd upgrade --to 3` and restart each member",
+        dir.display()
+    );
+}
+
 pub fn notify_ready(member: &Member) {
     let id = format!("{:x}", member.info.id);
     if listed(member).len() > 1 {

@@ -3,9 +3,11 @@
 
 use super::cluster::Cluster;
 use super::directory::{self, FirstFlags};
-use super::joining::is_same_address;
+use super::layout::Layout;
+use super::witness;
 use crate::server::member::Member;
-use crate::url::Url;
+use crate::server::members::listed;
+use crate::url::{Url, is_same_address};
 use std::path::Path;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -22,12 +24,13 @@ const RETRY: Duration = Duration::from_secs(10);
 pub async fn follow(
     member: &Member,
     dir: &Path,
+    layout: Layout,
     cluster: &Cluster,
     check_start: impl Fn() -> Result<(), String>,
 ) {
     let (mut noted, mut own) = (cluster.first.clone(), None);
     loop {
-        match note(member, dir, cluster, &mut noted) {
+        match note(member, dir, layout, cluster, &mut noted) {
             Ok(Some(new)) if own.as_ref() != Some(&new) => {
                 if !is_same_address(&new, &cluster.advertised) && listens_at(cluster, &new).await {
                     match check_start() {
@@ -59,6 +62,7 @@ pub async fn follow(
 pub fn note(
     member: &Member,
     dir: &Path,
+    layout: Layout,
     cluster: &Cluster,
     noted: &mut FirstFlags,
 ) -> Result<Option<Url>, String> {
@@ -80,11 +84,21 @@ pub fn note(
         // A second update may have reverted the first.
         None => cluster.first.moved.clone(),
     };
-    if (&moved, &peers) != (&noted.moved, &noted.peers) {
-        directory::update(dir, |first| {
-            (first.moved, first.peers) = (moved.clone(), peers.clone());
+    let others = listed(member)
+        .into_iter()
+        .filter(|one| one.id != member.info.id);
+    let others = Vec::from_iter(others.flat_map(|one| one.peer_urls));
+    if (&moved, &peers, &others) != (&noted.moved, &noted.peers, &noted.others) {
+        directory::update(&layout.files(dir), |first| {
+            (first.moved, first.peers, first.others) =
+                (moved.clone(), peers.clone(), others.clone());
         })?;
-        (noted.moved, noted.peers) = (moved, peers);
+        if layout == Layout::Nested {
+            witness::advance(dir, false)?;
+            // `keep_stamping` repeats and reports a failure.
+            let _ = witness::stamp(dir);
+        }
+        (noted.moved, noted.peers, noted.others) = (moved, peers, others);
     }
     Ok(new.cloned())
 }

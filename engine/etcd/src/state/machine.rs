@@ -7,6 +7,7 @@
 
 use super::deadlines::Deadlines;
 use super::keys::Keys;
+use super::life_cycle::{Membership, aliases};
 use super::saved::{load, save};
 use super::sessions::Sessions;
 use super::store::{Command, Store};
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use quorate_engine::{Committed, Save, Snapshot, StateMachine, Status};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,7 +41,10 @@ messages! {
     }
     /// The leader's response to a member list query from a starting member. `is_removed` says
     /// whether the requester's ID was permanently removed.
-    Listing { 10 members: many(MemberInfo), 11 is_removed: bool, 12 cluster_id: uint64 }
+    Listing {
+        10 members: many(MemberInfo), 11 is_removed: bool, 12 cluster_id: uint64,
+        13 state_version: uint32, 14 leader: int32
+    }
     /// The leader's response to a batch of lease renewals. `ttls` is empty if the leader runs
     /// release 0.3.0, which does not support batches.
     Renewed { 9 ttls: many(int64) }
@@ -52,9 +57,16 @@ pub struct State {
     pub sessions: Sessions,
     /// The lease expiry times, present only while this member is the leader.
     pub deadlines: Option<Deadlines>,
-    /// The IDs of the members before the last restore or forced recovery, if this process has
-    /// applied one.
+    /// The IDs and aliases of all members before the last restore or forced recovery, if this
+    /// process has applied one.
     pub former_members: Vec<u64>,
+    /// The IDs of the voters that this process has seen return without their vote.
+    pub returned_members: BTreeSet<u64>,
+    /// The number of puts that this process has applied.
+    pub puts: u64,
+    /// The cluster's state version according to the engine's latest status.
+    version: u16,
+    leader: Option<i32>,
     /// The number of keys that were freed to make room for a snapshot, or `None` if no snapshot is
     /// being loaded. While this is set, only the store's revisions and size remain, and keys must
     /// not be read.
@@ -62,6 +74,22 @@ pub struct State {
 }
 
 impl State {
+    pub fn membership(&self, voters: Vec<u64>) -> Membership {
+        Membership {
+            roster: self.store.roster.clone(),
+            announced: self.store.cluster.members.clone(),
+            voters,
+        }
+    }
+
+    /// Notes a former voter that announces itself as an observer.
+    fn on_announcing(&mut self, new: &MemberInfo) {
+        let mut announced = self.store.cluster.members.iter();
+        if new.is_learner && announced.any(|old| old.id == new.id && !old.is_learner) {
+            self.returned_members.insert(new.id);
+        }
+    }
+
     pub fn is_loading(&self) -> bool {
         self.freed_keys.is_some()
     }
@@ -142,8 +170,8 @@ impl Machine {
 impl StateMachine for Machine {
     const NAME: &'static str = "etcd";
     /// The newest supported state version. Version 2 adds authentication, membership changes and
-    /// the CORRUPT alarm.
-    const VERSION: u16 = 2;
+    /// the CORRUPT alarm. Version 3 adds wide member IDs, and keeps the data in `member`.
+    const VERSION: u16 = 3;
     const OLDEST_VERSION: Option<u16> = Some(1);
     type Output = Result<Outcome>;
 
@@ -153,15 +181,25 @@ impl StateMachine for Machine {
             Err(error) => return Ok(Err(error.into())),
         };
         let state = &mut *self.lock();
+        if let Some(member) = command
+            .announce
+            .as_ref()
+            .and_then(|one| one.member.as_ref())
+        {
+            state.on_announcing(member);
+        }
         let State {
             store,
             watches,
+            puts,
             deadlines,
             ..
         } = state;
         let end = |store: &Store| store.keys.history().positions().end;
         let (known, outcome) = (end(store), store.apply(&command));
         let written = known..end(store);
+        let changes = store.keys.history().changes(written.clone());
+        *puts += changes.filter(|change| change.new.is_live()).count() as u64;
         // Sweep one change per write, so that sweeping keeps up even if its background task is
         // starved.
         store.keys.sweep(written.end - written.start);
@@ -195,8 +233,12 @@ impl StateMachine for Machine {
 
     fn on_backup_restored(&mut self, offset: u64) -> io::Result<()> {
         let mut store = self.lock().store.clone();
-        let former = store.roster.list(&store.cluster.members, &[]);
-        self.lock().former_members = former.iter().map(|one| one.id).collect();
+        let former = store.roster.entries(&store.cluster.members, &[]);
+        let ids = former
+            .iter()
+            .map(|one| one.id)
+            .chain(former.iter().flat_map(aliases));
+        self.lock().former_members = ids.chain(store.roster.removed.iter().copied()).collect();
         store.on_restored(offset.cast_signed());
         self.replace(store);
         Ok(())
@@ -204,6 +246,7 @@ impl StateMachine for Machine {
 
     fn on_status(&mut self, status: &Status) {
         let state = &mut *self.lock();
+        (state.version, state.leader) = (status.lowest_version, status.leader);
         let led = status.leads.then_some(status.epoch);
         if led != state.deadlines.as_ref().map(|deadlines| deadlines.epoch) {
             state.deadlines = led.map(|epoch| Deadlines::new(epoch, state.store.leases.values()));
@@ -218,7 +261,9 @@ impl StateMachine for Machine {
                 roster, cluster, ..
             } = &state.store;
             let listing = Listing {
-                members: roster.list(&cluster.members, &[]),
+                members: state.membership(Vec::new()).list(),
+                state_version: state.version.into(),
+                leader: state.leader.unwrap_or_default(),
                 is_removed: roster.removed.contains(&question.member),
                 cluster_id: cluster.id,
             };

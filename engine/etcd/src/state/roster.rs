@@ -2,8 +2,8 @@
 //!
 //! The engine owns the voter set, which `quorate quorum` can also change. The state machine
 //! therefore records only the role requested for a member (its *wish*), and the leader carries out
-//! the change. The list that clients see merges three sources: the names and URLs that members have
-//! announced, the [`Seat`]s created by membership RPCs, and the engine's voters.
+//! the change. `life_cycle` combines the [`Seat`]s created by membership RPCs with the engine's
+//! voters, and with the names and URLs that members have announced.
 //!
 //! An ID has at most one seat and one announcement. A removed ID has neither, and can never return.
 
@@ -54,6 +54,20 @@ impl RosterChange {
             ..Self::default()
         }
     }
+
+    pub fn settle(id: u64, wish: i32) -> Self {
+        Self {
+            settle: Self::wish(id, wish).set_wish,
+            ..Self::default()
+        }
+    }
+
+    pub fn remove(id: u64) -> Self {
+        Self {
+            remove: id,
+            ..Self::default()
+        }
+    }
 }
 
 impl Roster {
@@ -65,8 +79,8 @@ impl Roster {
         self.seat(id).map_or(0, |seat| seat.wish)
     }
 
-    /// Returns all members, sorted by ID. A member that has never started has an empty name.
-    pub fn list(&self, announced: &[MemberInfo], voters: &[u64]) -> Vec<MemberInfo> {
+    /// Returns the names and URLs of all members, sorted by ID, without deciding their roles.
+    pub fn entries(&self, announced: &[MemberInfo], voters: &[u64]) -> Vec<MemberInfo> {
         let ids = self.seats.iter().map(|seat| &seat.id).chain(voters);
         let nameless = ids.map(|&id| MemberInfo {
             id,
@@ -77,12 +91,6 @@ impl Roster {
         all.sort_by_key(|one| one.id);
         all.dedup_by_key(|one| one.id);
         for one in &mut all {
-            one.is_learner = match self.wish_of(one.id) {
-                wish::LEARN => true,
-                wish::VOTE => false,
-                // A new member knows no voters until the log names them.
-                _ => one.is_learner || !voters.is_empty() && !voters.contains(&one.id),
-            };
             if let Some(seat) = self.seat(one.id).filter(|seat| !seat.peer_urls.is_empty()) {
                 one.peer_urls.clone_from(&seat.peer_urls);
             }
@@ -90,16 +98,20 @@ impl Roster {
         all
     }
 
+    pub fn check_learner_limit(&self, new: &Seat, learners_max: u32) -> Result<()> {
+        let learners = self.seats.iter().filter(|seat| seat.wish == wish::LEARN);
+        let has_room = learners.count() < learners_max as usize;
+        Error::TOO_MANY_LEARNERS.unless(new.wish != wish::LEARN || has_room)
+    }
+
     pub fn apply(&mut self, change: &RosterChange, announced: &mut Vec<MemberInfo>) -> Result<()> {
         if let Some(new) = &change.add {
-            let listed = self.list(announced, &[]);
+            let listed = self.entries(announced, &[]);
             let is_used =
                 self.removed.contains(&new.id) || listed.iter().any(|one| one.id == new.id);
             Error::MEMBER_EXISTS.unless(!is_used)?;
             check_urls_are_free(new, &listed)?;
-            let learners = self.seats.iter().filter(|seat| seat.wish == wish::LEARN);
-            let has_room = learners.count() < change.learners_max as usize;
-            Error::TOO_MANY_LEARNERS.unless(new.wish != wish::LEARN || has_room)?;
+            self.check_learner_limit(new, change.learners_max)?;
             assert!(
                 self.seat(new.id).is_none(),
                 "an addition overwrites no seat"
@@ -110,7 +122,7 @@ impl Roster {
                 .unless(self.wish_of(new.id) != wish::LEAVE || new.wish == wish::LEAVE)?;
             self.seat_for(new.id)?.wish = new.wish;
         } else if let Some(new) = &change.set_urls {
-            check_urls_are_free(new, &self.list(announced, &[]))?;
+            check_urls_are_free(new, &self.entries(announced, &[]))?;
             self.seat_for(new.id)?.peer_urls.clone_from(&new.peer_urls);
         } else if let Some(done) = &change.settle {
             let is_it = |seat: &&mut Seat| (seat.id, seat.wish) == (done.id, done.wish);

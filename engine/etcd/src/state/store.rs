@@ -39,6 +39,14 @@ const OFFSETS_PER_REVISION: i64 = 16;
 /// The maximum additional revision bump when a restored backup is already ahead of the
 /// clock-derived revision. It corresponds to about 11 days.
 const AHEAD_PERIOD: i64 = 250_000_000_000;
+/// The lowest revision that a restore can have derived from the clock.
+pub const FIRST_CLOCK_REVISION: i64 = 1_000_000_000_000;
+/// The values of `--bump-revision` that are a guess at how far the lost cluster has come.
+///
+/// That cluster may have jumped to the clock's revision, which no such guess reaches, so the
+/// restore follows the clock instead. Adding the guess on top would put the revision ahead of the
+/// clock, and the next restore below it.
+pub const GUESSED_BUMPS: std::ops::Range<i64> = 1_000_000..FIRST_CLOCK_REVISION;
 
 messages! {
     /// The payload of a log record: one request, plus the proposer's storage quota and the caller.

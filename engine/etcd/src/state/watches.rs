@@ -14,6 +14,7 @@
 use super::catch_up::{Behind, Span, Watch};
 use super::history::Change;
 use super::keys::Keys;
+use super::store::FIRST_CLOCK_REVISION;
 use super::watch_index::{Index, Name};
 use crate::api::error::Error;
 use crate::api::interval::Interval;
@@ -34,6 +35,15 @@ const WATCHES_MAX: (usize, usize) = (64 << 20, 256 << 20);
 /// The largest backlog of changes that a lagging watch reads under the state lock, after which it
 /// is up to date.
 const LAST_CHANGES: u64 = 256;
+
+/// Returns whether a watch from `start` resumes in a history that a restore has discarded.
+///
+/// A revision that follows the clock, but is far ahead of the store, stems from such a history.
+/// Writes would never reach it, so the watch is cancelled as compacted, and its client lists again.
+fn is_of_lost_history(start: i64, keys: &Keys) -> bool {
+    const LAG_MAX: i64 = 100_000;
+    (FIRST_CLOCK_REVISION..1 << 53).contains(&start) && start > keys.revision + LAG_MAX
+}
 
 fn bytes_of(watch: &Watch) -> usize {
     watch.0.key.len() + watch.0.range_end.len() + 640
@@ -164,7 +174,7 @@ impl Watches {
             return Err("mvcc: duplicate watch ID provided on the WatchStream");
         }
         let id = watch.0.watch_id;
-        if (1..=keys.revision).contains(&start) {
+        if (1..=keys.revision).contains(&start) || is_of_lost_history(start, keys) {
             stream.behind.insert(id, Behind::from(start));
             stream.wake.notify_one();
         } else {
@@ -297,9 +307,9 @@ impl Watches {
         };
         stream.last_served = id;
         stream.wake.notify_one();
-        if behind.next < keys.history_from {
+        if behind.next < keys.history_from || is_of_lost_history(behind.next, keys) {
             self.remove(number, id);
-            due.compacted = Some((id, keys.history_from));
+            due.compacted = Some((id, keys.history_from.max(1)));
             return due;
         }
         let (watch, left) = (&stream.watches[&id], keys.positions_from(behind.next));

@@ -1,9 +1,9 @@
 //! The `restore` subcommand, which prepares a data directory from a backup, and the store summaries
 //! that subcommands print.
 
-use crate::start::directory::{self, BACKUP, RESTORING, sync_dir};
+use crate::start::directory::{self, BACKUP, RESTORING, WITNESS, sync_dir};
 use crate::state::backup;
-use crate::state::store::Store;
+use crate::state::store::{GUESSED_BUMPS, Store};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;
@@ -53,7 +53,7 @@ pub fn restore(
 ) -> Result<(), String> {
     let mut names = dir.read_dir().into_iter().flatten().flatten();
     if names.any(|entry| {
-        !["lost+found", RESTORING]
+        !["lost+found", RESTORING, WITNESS]
             .map(OsString::from)
             .contains(&entry.file_name())
     }) {
@@ -71,7 +71,9 @@ pub fn restore(
         let mut backup = File::open(file)
             .and_then(|file| backup::read(file, checks_hash))
             .map_err(|error| format!("cannot restore {}: {error}", file.display()))?;
-        backup.store.cluster.bump = bump.or(backup.store.cluster.bump);
+        backup.store.cluster.bump = bump
+            .or(backup.store.cluster.bump)
+            .filter(|bump| !GUESSED_BUMPS.contains(bump));
         (backup.write_for_engine(&scratch.join(BACKUP)))
             .and_then(|()| fs::rename(scratch.join(BACKUP), dir.join(BACKUP)))
             .and_then(|()| sync_dir(dir))

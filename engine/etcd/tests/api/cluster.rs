@@ -193,7 +193,7 @@ fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
     writer.fill(40, 50_000);
     writer.run("puts a b");
     let first = members.path(&format!(
-        "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
+        "m{leader}.etcd/member/wal/__cluster_metadata-0/{:020}.log",
         0
     ));
     members.wait_for("a trimmed log", || {
@@ -206,7 +206,7 @@ fn a_watch_loses_nothing_when_its_member_loads_a_snapshot() {
 }
 
 #[test]
-fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
+fn a_member_that_nobody_added_votes_only_after_a_reassignment() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -217,12 +217,11 @@ fn a_new_member_and_an_emptied_one_vote_only_after_a_reassignment() {
     members.start(1);
     (members.count, members.flags) = (4, "--initial-cluster-state=existing".to_owned());
     members.start(3);
-    for member in [1, 3] {
-        members
-            .session(member)
-            .run("get {key: a} => {kvs: [a]} \n status {} => {isLearner: true}");
-        assert_has(&members.curl(member, "/readyz", ""), "503");
-    }
+    members.wait_for_health(1);
+    members
+        .session(3)
+        .run("get {key: a} => {kvs: [a]} \n status {} => {isLearner: true}");
+    assert_has(&members.curl(3, "/readyz", ""), "503");
     members.reassign(&[0, 1, 3]);
     members
         .session(2)

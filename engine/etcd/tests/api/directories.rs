@@ -1,94 +1,158 @@
-//! Tests of the placeholder `member` directory inside a data directory. The `judges` tests cover
-//! directories that etcdutl creates.
+//! Tests of copying and removing the `member` directory. The `judges` tests cover directories that
+//! etcdutl creates, and the `operations` tests those of older releases.
 
 use crate::common::members::Members;
 use crate::common::{assert_has, output};
+use crate::membership::{add, join};
+use quorate_testbed::FailureDetection;
 use std::fs;
 use std::path::PathBuf;
+
+const PUT_BACK: &str = "rm -r m0.etcd/member; cp -r copy m0.etcd/member";
+const PUT_ON_NEW_DISK: &str = "rm -r m0.etcd; mkdir m0.etcd; cp -r copy m0.etcd/member";
 
 fn data(members: &Members, name: &str) -> PathBuf {
     PathBuf::from(members.path("m0.etcd")).join(name)
 }
 
-/// Starts or restarts the member, and asserts that it creates its `member` directory.
-fn restart(members: &mut Members) {
-    members.start_all();
-    assert!(data(members, "member/wal/quorate-etcd.wal").is_file());
-    assert!(data(members, "member/snap").is_file());
-}
-
-fn filled() -> Members {
-    let mut members = Members::new(1, "");
-    restart(&mut members);
+/// Starts a cluster, and copies the folder of member 0 between the writes of `a` and `b`.
+fn copied(count: u16) -> Members {
+    let mut members = Members::new(count, "")
+        .detection(FailureDetection::Default)
+        .started();
     members.session(0).run("puts a");
+    members.stop(0);
+    members.shell("cp -r m0.etcd/member copy");
+    members.start(0);
+    members.session(0).run("until puts b");
     members
 }
 
 #[test]
-fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
-    let mut members = filled();
-    fs::write(data(&members, "notes"), "").unwrap();
-    fs::rename(data(&members, "member"), members.path("wiped-1")).unwrap();
-    let second = members.words(0).replace(&members.url(0), &members.url(1));
-    assert_has(&members.run(&second).unwrap_err(), "another process");
-    members.kill(0);
-    let restore = members.run("restore file --data-dir m0.etcd");
-    assert_has(&restore.unwrap_err(), "not empty");
-    restart(&mut members);
-    members.wait_for_log(0, "wiped-1");
-    members
-        .session(0)
-        .run("get {key: a} => {count: ~} \n puts b");
-    assert!(data(&members, "notes").exists());
-
-    // Simulate a crash in the middle of the second wipe.
-    members.kill(0);
-    fs::rename(data(&members, "member"), members.path("wiped-2")).unwrap();
-    fs::create_dir(data(&members, "member")).unwrap();
-    fs::create_dir(data(&members, "wiped-2")).unwrap();
-    let [from, to] = ["meta.properties", "wiped-2/meta.properties"].map(|one| data(&members, one));
-    fs::rename(from, to).unwrap();
-    restart(&mut members);
-    members.session(0).run("get {key: b} => {count: ~}");
-
-    // Each `wiped-N` directory is a complete data directory once `member` is moved back into it.
-    for (folder, key) in [("wiped-1", "a"), ("wiped-2", "b")] {
+fn a_copy_restores_a_single_member_and_a_removal_wipes_it() {
+    let mut members = copied(1);
+    for (script, keys) in [
+        (PUT_BACK, "[a]"),
+        (PUT_ON_NEW_DISK, "[a]"),
+        ("rm -r m0.etcd/member", "~"),
+    ] {
         members.kill(0);
-        fs::rename(members.path(folder), data(&members, folder).join("member")).unwrap();
-        members.flags = format!("--data-dir m0.etcd/{folder}");
+        members.shell(script);
         members.start(0);
-        (members.session(0)).run(&format!("get {{key: a, end: z}} => {{kvs: [{key}]}}"));
+        members
+            .session(0)
+            .run(&format!("get {{key: a, end: z}} => {{kvs: {keys}}}"));
     }
 }
 
 #[test]
-fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
-    let mut members = filled();
-    members.kill(0);
-    fs::rename(data(&members, "member"), members.path("copy")).unwrap();
-    restart(&mut members);
-    members.kill(0);
-    fs::remove_dir_all(data(&members, "member")).unwrap();
-    fs::rename(members.path("copy"), data(&members, "member")).unwrap();
-    let refusal = members.run(&members.words(0)).unwrap_err();
-    assert_has(&refusal, "from another data directory");
-
-    fs::create_dir(members.path("new")).unwrap();
-    fs::rename(data(&members, "member"), members.path("new/member")).unwrap();
-    let refusal = members.run(&format!("{} --data-dir new", members.words(0)));
-    assert_has(&refusal.unwrap_err(), "holds no data itself");
+fn a_copy_in_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
+    let mut members = copied(3);
+    for script in [PUT_BACK, PUT_ON_NEW_DISK] {
+        members.cluster.kill_all(&[0, 1]).unwrap();
+        members.shell(&format!("{script}; rm m0.log"));
+        members.start(0);
+        members.wait_for_log(0, "is a copy, which may lack votes");
+        assert!(!data(&members, "wiped-1").exists());
+        members.start(1);
+        members.wait_for_health(0);
+        members.shell("diff -r copy m0.etcd/wiped-1/member");
+        members
+            .session(0)
+            .run("get {key: a, end: z} => {kvs: [a, b]}");
+    }
 }
 
 #[test]
-fn an_older_copy_of_the_folder_is_refused() {
-    let mut members = filled();
-    let marked = data(&members, "member/wal/quorate-etcd.wal");
-    let older = fs::read(&marked).unwrap();
-    restart(&mut members);
+fn a_copy_that_overtook_the_writer_restores_the_earlier_writes() {
+    let mut members = Members::new(1, "").started();
+    let segment = "wal/__cluster_metadata-0/00000000000000000000.log";
+    members.session(0).run("puts a");
+    members.shell(&format!("head -c 65536 m0.etcd/member/{segment} > front"));
+    members.session(0).run("puts b c d");
     members.kill(0);
-    fs::write(marked, older).unwrap();
-    let refusal = members.run(&members.words(0)).unwrap_err();
-    assert_has(&refusal, "is an older copy");
+    members.shell(&format!(
+        "cp -r m0.etcd/member copy; dd if=front of=copy/{segment} conv=notrunc"
+    ));
+    members.shell(PUT_ON_NEW_DISK);
+    members.start(0);
+    members.session(0).run("get {key: a, end: z} => {kvs: [a]}");
+}
+
+#[test]
+fn a_copy_from_the_run_that_a_crash_ended_is_recognized() {
+    let mut members = Members::new(2, "")
+        .detection(FailureDetection::Default)
+        .started();
+    let stamped = "member/wal/quorate-etcd.wal";
+    members.shell(&format!("cp -a m0.etcd/{stamped} copy"));
+    let modified = |path: PathBuf| fs::metadata(path).unwrap().modified().unwrap();
+    members.wait_for("a later stamp", || {
+        members.session(0).run("until puts a");
+        let witnessed = modified(data(&members, "member-mark.json"));
+        let is_stamp = witnessed == modified(data(&members, stamped));
+        (is_stamp && witnessed > modified(members.path("copy").into())).then_some(())
+    });
+    members.kill(0);
+    members.shell(&format!("cp -a copy m0.etcd/{stamped}"));
+    members.start(0);
+    members.wait_for_log(0, "is a copy, which may lack votes");
+}
+
+#[test]
+fn whole_directories_keep_their_votes_and_a_last_copy_can_be_forced() {
+    let mut members = copied(3);
+    members.kill_all();
+    members.shell("for dir in m?.etcd; do cp -r $dir moved; rm -r $dir; mv moved $dir; done");
+    members.start_all();
+    members.kill_all();
+    members.shell(PUT_ON_NEW_DISK);
+    "--force-new-cluster".clone_into(&mut members.flags);
+    members.start(0);
+    members.session(0).run("get {key: a, end: z} => {kvs: [a]}");
+}
+
+#[test]
+fn a_copy_from_before_the_cluster_grew_never_joins_with_its_old_log() {
+    let mut members = copied(1);
+    for member in [1, 2] {
+        add(&members, &members.session(0), member, false);
+        join(&mut members, member);
+        members.wait_for_health(member);
+    }
+    members.kill(0);
+    members.shell(PUT_ON_NEW_DISK);
+    members.start(0);
+    assert!(!members.end_of(0));
+    members.wait_for_log(0, "calls this member");
+
+    // While the others are down, the copy cannot know of them. Its log must not mix with theirs.
+    members.kill_all();
+    members.start(0);
+    members.session(0).run("puts c");
+    (1..3).for_each(|member| members.start(member));
+    members
+        .session(1)
+        .run("until puts d \n get {key: a, end: z} => {kvs: [a, b, d]}");
+    members
+        .session(0)
+        .run("get {key: a, end: z} => {kvs: [a, c]}");
+}
+
+#[test]
+fn files_that_were_copied_over_newer_ones_are_refused_with_the_way_out() {
+    let mut members = copied(1);
+    members.stop(0);
+    members.shell("cp -r copy/. m0.etcd/member");
+    assert_has(
+        &members.run(&members.words(0)).unwrap_err(),
+        "copied a backup over",
+    );
+    members.shell("touch backup.db; cp backup.db m0.etcd/member/snap/db");
+    assert_has(
+        &members.run(&members.words(0)).unwrap_err(),
+        "quorate-etcd restore",
+    );
 }
 
 #[test]
@@ -103,24 +167,6 @@ fn a_member_refuses_a_directory_whose_restore_was_killed() {
     drop(restore);
     let refusal = members.run(&members.words(0)).unwrap_err();
     assert_has(&refusal, "has not finished");
-}
-
-#[test]
-fn a_kill_while_the_folder_is_made_wipes_nothing() {
-    let mut members = filled();
-    for is_renamed in [true, false] {
-        members.kill(0);
-        let flags = fs::read_to_string(data(&members, "first-flags.json")).unwrap();
-        assert_has(&flags, "member_folder");
-        let earlier = flags.replace("member_folder", "unknown");
-        fs::write(data(&members, "first-flags.json"), earlier).unwrap();
-        if !is_renamed {
-            let [from, to] = ["member", "member.unfinished"].map(|one| data(&members, one));
-            fs::rename(from, to).unwrap();
-        }
-        restart(&mut members);
-        members.session(0).run("get {key: a} => {count: 1}");
-    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ const JOINS: &str = "--initial-cluster-state=existing";
 const TOO_FEW: &str = "2 re-configuration failed due to not enough started members";
 
 /// Calls MemberAdd with the peer URL of `member`, and returns the assigned member ID.
-fn add(members: &Members, session: &Session, member: u16, is_learner: bool) -> String {
+pub fn add(members: &Members, session: &Session, member: u16, is_learner: bool) -> String {
     let url = members.url(100 + member);
     let call = format!("MemberAdd {{peerURLs: ['{url}'], isLearner: {is_learner}}}");
     text(&session.call(&call).unwrap()["member"]["ID"])
@@ -21,17 +21,17 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap().to_owned()
 }
 
-fn own_id(members: &Members, member: u16) -> String {
+pub fn own_id(members: &Members, member: u16) -> String {
     text(&members.session(member).call("status {}").unwrap()["header"]["member_id"])
 }
 
-fn join(members: &mut Members, member: u16) {
+pub fn join(members: &mut Members, member: u16) {
     members.count = members.count.max(member + 1);
     JOINS.clone_into(&mut members.flags);
     members.start(member);
 }
 
-fn wipe(members: &Members, member: u16) {
+pub fn wipe(members: &Members, member: u16) {
     fs::remove_dir_all(members.path(&format!("m{member}.etcd"))).unwrap();
 }
 
@@ -115,7 +115,7 @@ fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
     assert!(own_id(&members, 2) == new && new != old);
     members.session(2).run("until status {} => {isLearner: ~}");
     members.wait_for_log(2, "established TCP streaming connection with remote peer");
-    // After a second disk loss, MemberPromote alone makes the member a voter again.
+    // After a second disk loss, MemberPromote succeeds although the leader needs no such call.
     members.kill(2);
     wipe(&members, 2);
     join(&mut members, 2);
@@ -299,13 +299,13 @@ fn peers_turn_to_https_one_at_a_time() {
 }
 
 #[test]
-fn an_added_member_that_starts_as_a_first_one_is_told_what_to_do() {
+fn an_added_member_that_starts_as_a_first_one_takes_its_assigned_id() {
     let mut members = Members::new(1, "").started();
-    add(&members, &members.session(0), 1, false);
+    let id = add(&members, &members.session(0), 1, false);
     members.count = 2;
     members.start(1);
-    assert!(!members.end_of(1));
-    members.wait_for_log(1, "--initial-cluster-state=existing");
+    members.wait_for_health(1);
+    assert_eq!(own_id(&members, 1), id);
 }
 
 #[test]

@@ -55,7 +55,9 @@ fn counters_follow_the_bytes_of_clients_and_the_writes_to_the_disk() {
     for part in [
         &format!("\netcd_server_id{{server_id=\"{id}\"}} 1\n"),
         "\netcd_cluster_version{cluster_version=\"3.7\"} 1\n",
-        "\nquorate_etcd_state_version 2\n",
+        "\nquorate_etcd_state_version 3\n",
+        "\netcd_mvcc_put_total 10\n",
+        "\netcd_server_proposals_pending 0\n",
         "\netcd_debugging_mvcc_keys_total 10\n",
         "\nprocess_resident_memory_bytes ",
         "\nprocess_max_fds ",

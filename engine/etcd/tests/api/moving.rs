@@ -73,6 +73,7 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
     // A restore derives its first revision from the clock, at 250,000 revisions per second.
     pause(1000);
     assert!((first + 250_000..1 << 53).contains(&again("")));
+    assert!(again("--bump-revision 1000000000") > first);
     assert_eq!(again("--bump-revision 500"), 504);
     assert_eq!(again("--bump-revision 0"), 4);
 }

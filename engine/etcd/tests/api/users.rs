@@ -308,7 +308,7 @@ fn rights_are_the_same_after_a_restart_and_after_a_loaded_snapshot() {
     let mut writer = root(&members, leader);
     writer.run("RoleRevokePermission {role: own, key: r}");
     let first = members.path(&format!(
-        "m{leader}.etcd/__cluster_metadata-0/{:020}.log",
+        "m{leader}.etcd/member/wal/__cluster_metadata-0/{:020}.log",
         0
     ));
     members.wait_for("a trimmed log", || {

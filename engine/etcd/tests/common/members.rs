@@ -8,7 +8,7 @@ use super::script::Session;
 use super::{PROGRAM, block_on, output};
 use quorate_client::ListenerKind;
 use quorate_etcd::api::error::Error;
-use quorate_etcd::start::cluster::node_id;
+use quorate_etcd::state::ids::node_id;
 use quorate_etcd::tls::Files;
 use quorate_etcd::transfer::client::Client;
 use quorate_testbed::{
@@ -175,11 +175,13 @@ impl Members {
 
     /// Waits until a member has stored which cluster it belongs to. It serves clients earlier.
     fn wait_for_bootstrap(&self, member: u16) {
-        let log_dir = self.path(&format!("m{member}.etcd/{TOPIC}-0"));
+        let log_dirs = ["member/wal", "."]
+            .map(|files| self.path(&format!("m{member}.etcd/{files}/{TOPIC}-0")));
         self.wait_for(&format!("member {member} finishes bootstrap"), || {
             self.cluster
                 .log_since_start(member.into())
                 .find("ready to serve client requests")?;
+            let log_dir = log_dirs.iter().find(|dir| fs::exists(dir).unwrap())?;
             has_finished_bootstrap(log_dir.as_ref()).then_some(())
         });
         self.cluster.barrier(member.into());
@@ -226,6 +228,20 @@ impl Members {
     /// Runs `quorate-etcd` with these arguments until it exits, and returns its output.
     pub fn run(&self, words: &str) -> Result<String, String> {
         output(&mut self.command(PROGRAM, words))
+    }
+
+    /// Runs a shell script in the cluster's directory, and returns its output.
+    pub fn shell(&self, script: &str) -> String {
+        output(self.command("sh", "-ec").arg(script)).unwrap()
+    }
+
+    /// Waits until a member passes `/health`.
+    pub fn wait_for_health(&self, member: u16) {
+        self.wait_for(&format!("the health of member {member}"), || {
+            self.curl(member, "/health", "")
+                .ends_with("200")
+                .then_some(())
+        });
     }
 
     /// Returns the command-line flags of a member, separated by spaces.

@@ -90,6 +90,7 @@ impl Kubeadm {
                 .then_some(())
         });
         assert!(self.members.end_of(member));
+        self.members.shell(&format!("rm -r m{member}.etcd/*"));
     }
 
     fn assert_names(&self, names: &[&str]) {
@@ -105,7 +106,7 @@ impl Kubeadm {
 }
 
 #[test]
-fn a_cluster_grows_to_three_and_shrinks_to_another_one_without_losing_an_object() {
+fn a_cluster_grows_shrinks_and_takes_its_reset_members_back_without_losing_an_object() {
     let mut cluster = Kubeadm {
         members: Members::new(3, "")
             .detection(FailureDetection::Default)
@@ -142,8 +143,13 @@ fn a_cluster_grows_to_three_and_shrinks_to_another_one_without_losing_an_object(
             cluster.reset(member);
             await_writes();
         }
+        cluster.assert_names(&["m2"]);
+        for member in [0, 1] {
+            cluster.join(member);
+            await_writes();
+        }
     });
-    cluster.assert_names(&["m2"]);
+    cluster.assert_names(&["m0", "m1", "m2"]);
     // Read the store directly too, because the API server's cache could hide a lost object.
     let prefix = "/registry/configmaps/default/";
     let stored = cluster.etcdctl(&format!("get --keys-only --prefix {prefix}"));

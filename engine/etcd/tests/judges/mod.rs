@@ -10,6 +10,7 @@ mod moving;
 mod restored;
 mod robustness;
 mod same_chains;
+mod same_members;
 mod same_responses;
 mod same_rights;
 

@@ -24,10 +24,6 @@ fn snapshots() -> (Members, [String; 2]) {
     (old, files)
 }
 
-fn shell(members: &Members, script: &str) -> String {
-    output(members.command("sh", "-ec").arg(script)).unwrap()
-}
-
 /// Returns whether a member serves a linearizable read.
 fn serves(members: &Members, member: u16) -> bool {
     let client = block_on(Client::connect(&members.url(member), &members.tls));
@@ -46,7 +42,7 @@ fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
     fill(&old);
     etcdctl(&old, "--user root:secret snapshot save file");
     (0..3).for_each(|member| etcdutl_restore(&new, member, &old.path("file"), ""));
-    shell(&new, "cp -r m0.etcd copy0 && cp -r m1.etcd copy1");
+    new.shell("cp -r m0.etcd copy0 && cp -r m1.etcd copy1");
     // As in etcd, a restored member ignores this flag.
     new.flags += " --initial-cluster-state existing";
     (0..3).for_each(|member| new.start(member));
@@ -112,15 +108,11 @@ fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
     let ((_old, [file, _]), mut new) = (snapshots(), Members::new(1, ""));
     let restore = format!("restore {file} --data-dir m0.etcd");
     new.run(&restore).unwrap();
-    shell(&new, "cp m0.etcd/restore.backup kept");
+    new.shell("cp m0.etcd/restore.backup kept");
     new.start(0);
-    // A member serves clients before it has created its `member` directory.
     new.wait_for_log(0, "ready to serve");
     new.kill(0);
-    shell(
-        &new,
-        "cd m0.etcd; rm -r member meta.properties first-flags.json; mv ../kept restore.backup",
-    );
+    new.shell("cd m0.etcd; mv ../kept restore.backup; cd member/wal; rm meta.* first-flags.json");
     new.start(0);
     new.session(0).run("get {key: a} => {rev: 2, count: 1}");
     new.wait_for_log(0, "unfinished-1");
@@ -131,7 +123,7 @@ fn a_conversion_goes_on_after_a_kill_at_each_step() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, ""));
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");
     // This start fails after the conversion.
-    shell(&members, "cp -r fresh done");
+    members.shell("cp -r fresh done");
     let words = members.words(0) + " --data-dir done --quorate wrong";
     assert_has(&members.run(&words).unwrap_err(), "KEY=VALUE");
     for state in [
@@ -141,23 +133,23 @@ fn a_conversion_goes_on_after_a_kill_at_each_step() {
         "cp -r fresh m0.etcd; cp done/restore.* m0.etcd; mkdir m0.etcd/etcdutl-1",
         "cp -r done m0.etcd",
         // In the last two states, the engine has already created its log.
-        "mv last m0.etcd; cd m0.etcd; rm -r member first-flags.json; cp ../done/restore.* .",
-        "mv last m0.etcd; cd m0.etcd; rm -r member first-flags.json; cp ../done/restore.json .",
+        "mv last m0.etcd; cd m0.etcd; rm member/wal/first-flags.json; cp ../done/restore.* .",
+        "mv last m0.etcd; cd m0.etcd; rm member/wal/first-flags.json; cp ../done/restore.json .",
     ] {
-        shell(&members, state);
+        members.shell(state);
         members.start(0);
         members.session(0).run("get {key: a} => {rev: 2, count: 1}");
         members.wait_for("our folder", || {
             fs::metadata(members.path("m0.etcd/member/snap")).ok()
         });
         members.kill(0);
-        let names = shell(&members, "rm -rf last; mv m0.etcd last; ls last");
+        let names = members.shell("rm -rf last; mv m0.etcd last; ls last");
         assert!(
             !names.contains("restore.") && !names.contains("conversion"),
             "{names}"
         );
     }
-    shell(&members, "cp -r done m0.etcd; rm m0.etcd/restore.backup");
+    members.shell("cp -r done m0.etcd; rm m0.etcd/restore.backup");
     assert_has(&members.run(&members.words(0)).unwrap_err(), "is missing");
 }
 
@@ -167,17 +159,16 @@ fn a_folder_of_etcdutl_replaces_ours() {
     members.session(0).run("puts b b b");
     members.kill(0);
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");
-    shell(&members, "rm -r m0.etcd/member; mv fresh/member m0.etcd");
+    members.shell("rm -r m0.etcd/member; mv fresh/member m0.etcd");
     members.start(0);
     (members.session(0)).run("get {key: a, end: z} => {rev: 2, kvs: [a]}");
-    assert!(fs::exists(members.path("m0.etcd/wiped-1/meta.properties")).unwrap());
 }
 
 #[test]
 fn other_directories_of_etcd_stay_untouched() {
     let ((mut old, [file, _]), ours) = (snapshots(), Members::new(1, ""));
     let refuses = |dir: &str, text: &str| {
-        let list = || shell(&ours, &format!("find {dir} -printf '%p %s %T@\\n'"));
+        let list = || ours.shell(&format!("find {dir} -printf '%p %s %T@\\n'"));
         let before = list();
         let refusal = ours.run(&format!("{} --data-dir {dir}", ours.words(0)));
         assert_has(&refusal.unwrap_err(), text);
@@ -201,7 +192,7 @@ fn other_directories_of_etcd_stay_untouched() {
     etcdutl_restore(&ours, 0, &file, "--data-dir mixed");
     fs::copy(&file, ours.path("mixed/member/snap/db")).unwrap();
     refuses("mixed", "does not belong to its WAL");
-    shell(&ours, "truncate -s 9000 mixed/member/snap/db");
+    ours.shell("truncate -s 9000 mixed/member/snap/db");
     refuses("mixed", "cut off at byte 9000");
     let wal = ours.path("mixed/member/wal/0000000000000000-0000000000000000.wal");
     let mut bytes = fs::read(&wal).unwrap();
@@ -259,4 +250,42 @@ fn an_empty_member_copies_the_store_of_two_equal_ones() {
     let (_old, [one, _]) = snapshots();
     let members = started_on(&[Some(&one), Some(&one), None]);
     members.session(2).run("get {key: a} => {rev: 2, count: 1}");
+}
+
+#[test]
+fn no_order_of_forced_starts_and_restores_leaves_a_watcher_silent() {
+    let mut members = Members::new(2, "")
+        .detection(FailureDetection::Default)
+        .started();
+    let put = |members: &Members| -> i64 {
+        let response = members.session(0).call("put {key: a}").unwrap();
+        response["header"]["revision"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    put(&members);
+    etcdctl(&members, "snapshot save early");
+    members.kill_all();
+    (members.count, members.flags) = (1, "--force-new-cluster".to_owned());
+    members.start(0);
+    let mut seen = put(&members);
+    etcdctl(&members, "snapshot save late");
+    members.flags.clear();
+    let bump = "--bump-revision 1000000000 --mark-compacted";
+    for (file, flags) in [("late", bump), ("early", bump), ("early", "")] {
+        members.kill(0);
+        members.shell("rm -r m0.etcd");
+        etcdutl_restore(&members, 0, file, flags);
+        members.start(0);
+        members.session(0).run(&format!(
+            "get {{key: a}} => {{count: 1}}
+             watch {{key: a, start_revision: {}}}
+             next => {{canceled: true}}",
+            seen + 1
+        ));
+        let earlier = std::mem::replace(&mut seen, put(&members));
+        assert_eq!(seen > earlier, flags == bump, "{file} {flags}");
+    }
 }

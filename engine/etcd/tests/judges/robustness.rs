@@ -16,7 +16,10 @@ fn passes(kind: &str) {
             .relayed()
             .started(),
     );
-    let words = format!("{kind} {} m0.etcd/__cluster_metadata-0", members.urls());
+    let words = format!(
+        "{kind} {} m0.etcd/member/wal/__cluster_metadata-0",
+        members.urls()
+    );
     // The validator sends traffic until its input closes, so unlike other tools it needs a pipe.
     let log = File::create(members.path("judge.log")).unwrap();
     let mut command = members.command(&program, &words);

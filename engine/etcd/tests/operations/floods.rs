@@ -288,7 +288,7 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
         .and_then(|index| index.parse().ok())
         .unwrap();
     let leader = members.roles()[0];
-    let dir = members.path(&format!("m{leader}.etcd/__cluster_metadata-0"));
+    let dir = members.path(&format!("m{leader}.etcd/member/wal/__cluster_metadata-0"));
     let has_dropped_what_the_member_lacks = (0..300).find_map(|_| {
         writer.fill(100, 100_000);
         let revision = &writer.call("status {}").unwrap()["header"]["revision"];

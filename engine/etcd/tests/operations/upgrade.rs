@@ -18,7 +18,7 @@ fn older_release() -> String {
     release("a60afe8")
 }
 
-fn release(commit: &str) -> String {
+pub fn release(commit: &str) -> String {
     // The build must not run during a test that needs the whole machine.
     let _machine = MachineLock::acquire().unwrap();
     let script = concat!(

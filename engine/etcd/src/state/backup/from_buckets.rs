@@ -7,7 +7,7 @@ use crate::api::messages::KeyValue;
 use crate::state::auth::{Auth, Role, User};
 use crate::state::entry::{Entry, Fields};
 use crate::state::keys::Keys;
-use crate::state::store::Store;
+use crate::state::store::{GUESSED_BUMPS, Store};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek};
@@ -122,9 +122,17 @@ impl<R: Read + Seek> Database<R> {
 
     pub fn store(mut self) -> io::Result<Store> {
         let meta = self.meta()?;
-        let facts = self.facts(&meta)?;
+        let mut facts = self.facts(&meta)?;
+        let (mut keys, bumped_by) = self.keys(meta.compacted, facts.history_from)?;
+        let is_bumped = meta.consistent_index.is_some() && keys.compacted == keys.revision;
+        if is_bumped && GUESSED_BUMPS.contains(&bumped_by) {
+            // The store stays compacted just above the snapshot, and jumps to the clock from there.
+            let next = keys.revision - bumped_by + 1;
+            (keys.revision, keys.compacted, keys.history_from) = (next, next, next);
+            facts.bump = None;
+        }
         let mut store = Store {
-            keys: self.keys(meta.compacted, facts.history_from)?,
+            keys,
             auth: self.auth()?,
             ..Store::default()
         };
@@ -138,7 +146,9 @@ impl<R: Read + Seek> Database<R> {
         Ok(store)
     }
 
-    fn keys(&mut self, compacted: i64, history_from: i64) -> io::Result<Keys> {
+    /// Reads the keys, and the amount by which a final empty value raises their revision.
+    fn keys(&mut self, compacted: i64, history_from: i64) -> io::Result<(Keys, i64)> {
+        let (mut last_revision, mut bumped_by) = (0, 0);
         let mut keys = Keys::at(compacted.max(1), -1, history_from);
         // `Keys` never frees a superseded version from before its history, so pass it only the last
         // such version of each key.
@@ -152,7 +162,10 @@ impl<R: Read + Seek> Database<R> {
             let (revision, is_delete) = revision(key)?;
             keys.revision = keys.revision.max(revision);
             // `etcdutl --bump-revision` leaves an empty value, which only carries the revision.
-            if value.is_empty() && !is_delete {
+            let is_bump = value.is_empty() && !is_delete;
+            bumped_by = if is_bump { revision - last_revision } else { 0 };
+            last_revision = revision;
+            if is_bump {
                 return Ok(());
             }
             let kv: KeyValue = decode("a version of a key", value)?;
@@ -169,7 +182,7 @@ impl<R: Read + Seek> Database<R> {
         })?;
         adopt(&mut keys, &mut early);
         keys.compact(compacted);
-        Ok(keys)
+        Ok((keys, bumped_by))
     }
 
     pub fn auth(&mut self) -> io::Result<Auth> {

@@ -1,0 +1,229 @@
+//! Where a member keeps its files inside the data directory, and how it moves them.
+//!
+//! From state version 3 on, all data is in `member/wal`, so that a copy of `member` is a backup and
+//! its removal is a wipe, as with etcd. `member/snap/db` is a directory, on which etcd fails.
+//! Release 0.4.0 takes such a data directory for one of etcd. Neither changes anything in it.
+//!
+//! Earlier versions keep the data directly in the data directory, where older releases expect it.
+//! A member learns the version only from its cluster, so it moves its files, in either direction,
+//! between catching up and serving. A marker makes the next start finish an interrupted move.
+
+use super::directory::{self, FIRST_FLAGS, WITNESS, sync_dir};
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+pub const MEMBER: &str = "member";
+pub const DATABASE: &str = "member/snap/db";
+/// The engine's metadata file, whose presence means that the log has been initialized.
+pub const ENGINE_META: &str = "meta.properties";
+pub const ENGINE_LOG: &str = "__cluster_metadata-0";
+/// The file in `member/wal` that installers take for etcd's log.
+pub const WAL_FILE: &str = "quorate-etcd.wal";
+const NOTE_FILE: &str = "README.txt";
+const NOTE: &str = "This directory belongs to quorate-etcd 0.5.0 or later, which keeps all data \
+                    in member/wal.\nNeither etcd nor an earlier quorate-etcd can start on it.\n";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Layout {
+    /// The files are directly in the data directory, and `member` is at most a placeholder.
+    Flat,
+    /// The files are in `member/wal`.
+    Nested,
+}
+
+impl Layout {
+    pub fn of_version(state_version: u32) -> Self {
+        match state_version {
+            ..3 => Self::Flat,
+            3.. => Self::Nested,
+        }
+    }
+
+    /// Returns the layout in which `dir` has data, or `None` if it has none.
+    pub fn found_in(dir: &Path) -> Result<Option<Self>, String> {
+        match [Self::Flat, Self::Nested].map(|layout| layout.has_data(dir)) {
+            [true, true] => Err(format!(
+                "{} has data both in the folder `member` and next to it, so two copies were \
+                 mixed. Put one whole copy into an empty directory",
+                dir.display()
+            )),
+            [true, false] => Ok(Some(Self::Flat)),
+            [false, is_nested] => Ok(is_nested.then_some(Self::Nested)),
+        }
+    }
+
+    pub fn has_data(self, dir: &Path) -> bool {
+        [FIRST_FLAGS, ENGINE_META, ENGINE_LOG]
+            .iter()
+            .any(|name| self.files(dir).join(name).exists())
+    }
+
+    /// Returns the directory of the engine's files and the stored flags.
+    pub fn files(self, dir: &Path) -> PathBuf {
+        match self {
+            Self::Flat => dir.to_owned(),
+            Self::Nested => dir.join("member/wal"),
+        }
+    }
+
+    /// Creates the directories of this layout, and the files that keep other programs out.
+    pub fn create(self, dir: &Path) -> Result<(), String> {
+        if self == Self::Flat {
+            return directory::create(dir);
+        }
+        let notes = [
+            dir.join(DATABASE).join(NOTE_FILE),
+            self.files(dir).join(WAL_FILE),
+        ];
+        for path in notes.iter().filter(|path| !path.exists()) {
+            let parent = path.parent().expect("the path has a directory");
+            directory::create(parent)?;
+            directory::write_whole(path, |mut file| file.write_all(NOTE.as_bytes()))?;
+            let mut created = parent.ancestors().take_while(|one| one.starts_with(dir));
+            created
+                .try_for_each(sync_dir)
+                .map_err(|error| format!("cannot write {}: {error}", parent.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the path of the marker that exists while the files move to this layout.
+    fn marker(self, dir: &Path) -> PathBuf {
+        dir.join(match self {
+            Self::Flat => "move-out.unfinished",
+            Self::Nested => "move-in.unfinished",
+        })
+    }
+
+    /// Returns the target of a move that has begun in `dir`.
+    pub fn unfinished_move(dir: &Path) -> Option<Self> {
+        [Self::Flat, Self::Nested]
+            .into_iter()
+            .find(|target| target.marker(dir).exists())
+    }
+
+    /// Makes the next start move the files to this layout.
+    pub fn order_move(self, dir: &Path) -> Result<(), String> {
+        let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
+        if device(&Self::Nested.files(dir)).is_some_and(|own| Some(own) != device(dir)) {
+            return Err("the folder `member` is on another file system".to_owned());
+        }
+        directory::write_whole(&self.marker(dir), |_| Ok(()))
+    }
+
+    /// Moves the files of a stopped member to this layout. Each step can be repeated.
+    pub fn finish_move(self, dir: &Path) -> Result<(), String> {
+        let failed = |error| format!("cannot move the data in {}: {error}", dir.display());
+        let (nested, snap) = (Self::Nested.files(dir), dir.join("member/snap"));
+        match self {
+            Self::Nested => {
+                if snap.is_file() {
+                    unless_gone(fs::remove_file(nested.join(WAL_FILE))).map_err(failed)?;
+                    fs::remove_file(snap).map_err(failed)?;
+                }
+                self.create(dir)?;
+                move_files(dir, &nested).map_err(failed)?;
+            }
+            Self::Flat => {
+                unless_gone(move_files(&nested, dir)).map_err(failed)?;
+                assert!(!Self::Nested.has_data(dir), "no data is deleted");
+                unless_gone(fs::remove_dir_all(dir.join(MEMBER))).map_err(failed)?;
+                unless_gone(fs::remove_file(dir.join(WITNESS))).map_err(failed)?;
+            }
+        }
+        directory::update(&self.files(dir), |first| {
+            (first.member_folder, first.data_mark) = (None, None)
+        })?;
+        fs::remove_file(self.marker(dir))
+            .and_then(|()| sync_dir(dir))
+            .map_err(failed)?;
+        tracing::info!("moved the data to {}", self.files(dir).display());
+        Ok(())
+    }
+}
+
+fn unless_gone(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
+/// Fails if a nested `member` directory was copied to the wrong level, or is named as `dir` itself.
+pub fn check_depth(dir: &Path) -> Result<(), String> {
+    let mut places = ["", "wal", "member/member/wal"]
+        .into_iter()
+        .map(|place| dir.join(place));
+    match places.find(|place| place.join(WAL_FILE).exists() && place.join(FIRST_FLAGS).exists()) {
+        None => Ok(()),
+        Some(place) => Err(format!(
+            "the data of a member is in {}, but belongs in member/wal below --data-dir. Move it, \
+             or correct that flag",
+            place.display()
+        )),
+    }
+}
+
+/// Fails if somebody has put a database of etcd into our `member` directory, expecting a restore.
+pub fn check_no_database(dir: &Path) -> Result<(), String> {
+    let path = dir.join(DATABASE);
+    let mut names = path
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.file_name());
+    if path.is_file()
+        || names.any(|name| name != NOTE_FILE && !name.as_encoded_bytes().starts_with(b"."))
+    {
+        return Err(format!(
+            "a file was copied to {}, but quorate-etcd does not keep its keys there. Move the file \
+             away. To restore it, run `quorate-etcd restore` with an empty directory",
+            path.display()
+        ));
+    }
+    Ok(())
+}
+
+/// Lists quorate-etcd's own files in `files`, which may be the root of a volume with other files.
+/// The stored flags come last, because they tell the next start that a move is unfinished.
+pub fn own_files(files: &Path) -> io::Result<Vec<OsString>> {
+    let is_own = |name: &str| {
+        [
+            ENGINE_META,
+            ENGINE_LOG,
+            FIRST_FLAGS,
+            "commands.properties",
+            "flush-method",
+        ]
+        .contains(&name)
+            || name.starts_with("state-")
+            || name.starts_with("quorate-") && !name.starts_with("quorate-etcd")
+    };
+    let names = files.read_dir()?.map(|entry| Ok(entry?.file_name()));
+    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    names.retain(|name| name.to_str().is_some_and(is_own));
+    names.sort_by_key(|name| (name == FIRST_FLAGS, name != ENGINE_LOG));
+    Ok(names)
+}
+
+fn move_files(from: &Path, to: &Path) -> io::Result<()> {
+    // The engine looks for these optional files next to its own.
+    let optional = ["users.txt", "acls.txt", ".lock"].map(OsString::from);
+    let mut names = Vec::from_iter(optional.into_iter().filter(|name| from.join(name).exists()));
+    names.extend(own_files(from)?);
+    rename_durably(from, to, &names)
+}
+
+/// Moves the named files one at a time, so that a crash preserves their order.
+pub fn rename_durably(from: &Path, to: &Path, names: &[OsString]) -> io::Result<()> {
+    for name in names {
+        fs::rename(from.join(name), to.join(name))?;
+        sync_dir(to)?;
+        sync_dir(from)?;
+    }
+    Ok(())
+}
