@@ -1,8 +1,8 @@
 //! Carries out the steps that the life cycle of the members asks of the leader.
 //!
 //! The membership RPCs only record a desired role in the replicated roster. The leader polls the
-//! members' phases, and adds or removes voters through the engine. It takes one step at a time, each
-//! on current facts, so that no member becomes a voter while it is being removed.
+//! members' phases, and adds or removes voters through the engine. It takes one step at a time,
+//! each on current facts, so that no member becomes a voter while it is being removed.
 
 use super::member::Member;
 use crate::state::ids::node_id_of;

@@ -255,7 +255,7 @@ fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<
     Ok(())
 }
 
-/// Moves the data of a stopped member aside, so that its next start joins with the settings `flags`.
+/// Moves the data of a stopped member aside, so that its next start joins with `flags`.
 pub fn reset_to_join(dir: &Path, layout: Layout, flags: &FirstFlags) -> Result<(), String> {
     let _locks = lock(dir)?;
     directory::write_whole(&dir.join(INITIAL_MEMBERS), |file| {

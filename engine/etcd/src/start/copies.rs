@@ -71,7 +71,7 @@ pub async fn cluster_to_rejoin(
     }
 }
 
-/// Fails if a node calls the peer port, because the cluster has then grown since the copy was taken.
+/// Fails if a node calls the peer port, which means that the cluster has grown since the copy.
 async fn check_nobody_calls(dir: &Path, cluster: &Cluster) -> Result<(), String> {
     if cluster.takes_free_port() {
         return Ok(());

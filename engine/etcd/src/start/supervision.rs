@@ -50,7 +50,7 @@ impl Supervisor<'_> {
         }
         let has_served = self.cluster.first.cluster_id.is_some();
         tokio::select! {
-            departure = registration::maintain(self.member, has_served) => Stop::Departure(departure),
+            reason = registration::maintain(self.member, has_served) => Stop::Departure(reason),
             () = self.keep_files_current() => Stop::NewPeerUrl,
         }
     }

@@ -152,7 +152,7 @@ impl Model {
         self.hosts[host].directory += 1;
     }
 
-    /// Takes the leader's next step for a host. `hears_old` says that a lost directory still fetches.
+    /// Takes the leader's next step for a host. With `hears_old`, a lost directory still fetches.
     fn lead(&mut self, host: usize, hears_old: bool, is_removal_overdue: bool) {
         let Some(id) = self
             .listed_id(host)
