@@ -10,6 +10,7 @@ use crate::disk::{Disk, OpenMode};
 use crate::error::RecoveryError;
 use crate::log::known_end::KNOWN_END_NAME;
 use crate::log::marks::identity_in_marks;
+use crate::segment::{SegmentFile, parse_segment_name, segment_path};
 use crate::tools::remains::Remains;
 use quorate_format::BATCH_BYTES_LIMIT;
 use quorate_raft::DirectoryId;
@@ -29,6 +30,14 @@ const SECTOR_BYTES: u64 = 512;
 /// Fails if the active segment cannot be read or truncated.
 #[doc(hidden)]
 pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
+    let names = dir.read_dir()?.flatten().map(|entry| entry.file_name());
+    let bases = names.filter_map(|name| Some(parse_segment_name(name.to_str()?)?.0));
+    let last = segment_path(dir, bases.max().unwrap_or_default(), SegmentFile::Log);
+    // Without marks, the copy is of a closed log or has lost its end. Recovery tells which.
+    if !last.exists() || identity_in_marks(&FileDisk.open(&last, OpenMode::ReadDirect)?)?.is_none()
+    {
+        return Ok(());
+    }
     // This optional file may have been copied after the segment.
     let _ = fs::remove_file(dir.join(KNOWN_END_NAME));
     let Err(RecoveryError::Corrupt {
@@ -37,9 +46,8 @@ pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     else {
         return Ok(());
     };
-    let is_active = identity_in_marks(&FileDisk.open(&segment, OpenMode::ReadDirect)?)?.is_some();
     let file = File::options().read(true).write(true).open(&segment)?;
-    if is_active && is_partly_unwritten(&file, position)? {
+    if segment == last && is_partly_unwritten(&file, position)? {
         file.set_len(position)?;
         file.sync_all()?;
     }

@@ -11,7 +11,7 @@
 //! than the witness. The stamps are ignored if the witness has none, as after a clean stop.
 
 use super::directory::{self, FirstFlags, Mark, WITNESS};
-use super::layout::{Layout, WAL_FILE};
+use super::layout::{ENGINE_LOG, Layout, WAL_FILE};
 use crate::server::member::{Member, random_id};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -47,9 +47,10 @@ fn has_old_stamp(dir: &Path) -> bool {
     stamp_of(&dir.join(WITNESS)) > stamp_of(&Layout::Nested.files(dir).join(WAL_FILE))
 }
 
-/// Returns when the file's inode last changed, which no copy can preserve.
+/// Returns when the file's inode last changed, which no copy can preserve. A backup with hard links
+/// changes that time too, so it does not count for such a file.
 fn change_time(path: &Path) -> Option<SystemTime> {
-    let found = fs::metadata(path).ok()?;
+    let found = fs::metadata(path).ok().filter(|found| found.nlink() == 1)?;
     Some(
         UNIX_EPOCH
             + Duration::new(
@@ -66,6 +67,29 @@ fn is_rewritten(dir: &Path) -> Option<bool> {
     let (stamp, changed) = (stamp_of(&witness)?, change_time(&witness)?);
     (changed <= stamp + STAMP_DELAY_MAX)
         .then(|| stamp_of(&inner) == Some(stamp) && change_time(&inner) > Some(changed))
+}
+
+/// Returns whether a file was copied into the log since the last stamp before a crash. Only a
+/// copy can be created later than it was modified, and `chown` changes neither time.
+fn has_copied_file(dir: &Path) -> bool {
+    let times = |path: &Path| {
+        let found = fs::metadata(path).ok()?;
+        found.created().ok().zip(found.modified().ok())
+    };
+    let (witness, log) = (
+        dir.join(WITNESS),
+        Layout::Nested.files(dir).join(ENGINE_LOG),
+    );
+    let is_original = |(created, _): &(SystemTime, _)| {
+        stamp_of(&witness).is_some_and(|stamp| *created <= stamp + STAMP_DELAY_MAX)
+    };
+    let Some((_, stamp)) = times(&witness).filter(is_original) else {
+        return false;
+    };
+    let files = log.read_dir().into_iter().flatten().flatten();
+    files
+        .filter_map(|file| times(&file.path()))
+        .any(|(created, modified)| created > stamp.max(modified))
 }
 
 pub fn stamp(dir: &Path) -> io::Result<()> {
@@ -88,7 +112,7 @@ pub async fn keep_stamping(member: &Member, dir: &Path) {
     loop {
         let status = member.node.status();
         let progress = (status.epoch, status.committed);
-        if (stamped.replace(progress) != Some(progress) || is_rewritten(dir) != Some(false))
+        if (stamped.replace(progress) != Some(progress) || is_rewritten(dir) == Some(true))
             && let Err(error) = stamp(dir)
         {
             tracing::debug!(
@@ -102,9 +126,9 @@ pub async fn keep_stamping(member: &Member, dir: &Path) {
 
 /// Returns whether the `member` directory with the flags `first` may have forgotten something.
 pub fn is_copy(dir: &Path, first: &FirstFlags) -> bool {
-    first
-        .data_mark
-        .is_some_and(|mark| is_outdated(dir, mark) || is_rewritten(dir) == Some(true))
+    first.data_mark.is_some_and(|mark| {
+        is_outdated(dir, mark) || is_rewritten(dir) == Some(true) || has_copied_file(dir)
+    })
 }
 
 fn is_outdated(dir: &Path, mark: Mark) -> bool {

@@ -77,6 +77,12 @@ fn a_copy_that_overtook_the_writer_restores_the_earlier_writes() {
     members.shell(PUT_ON_NEW_DISK);
     members.start(0);
     members.session(0).run("get {key: a, end: z} => {kvs: [a]}");
+
+    // A copy that was cut short must not pass for an empty store, which would have no users.
+    members.kill(0);
+    members.shell(&format!("truncate -s 0 copy/{segment}; {PUT_ON_NEW_DISK}"));
+    members.start(0);
+    assert!(!members.end_of(0));
 }
 
 #[test]
