@@ -5,11 +5,13 @@
 //! until the request times out. An accepted change is normally acknowledged after its commit.
 
 use super::broker::Broker;
-use super::configs::{PolicyResponse, policy_change, sets_conditions, store_changes, with_changes};
+use super::configs::{
+    PolicyResponse, check_retention, policy_change, sets_conditions, store_changes, with_changes,
+};
 use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{
     Refusal, add_response, code_and_text, features_response, named, not_leader,
-    reassignment_response, remove_response,
+    reassignment_response, remove_response, target_errors,
 };
 use crate::now::Now;
 use crate::replica::Replica;
@@ -27,7 +29,7 @@ use quorate_wire::alter_partition_reassignments::{
 use quorate_wire::incremental_alter_configs::{AlteredConfig, IncrementalAlterConfigsRequest};
 use quorate_wire::remove_raft_voter::RemoveRaftVoterRequest;
 use quorate_wire::update_features::UpdateFeaturesRequest;
-use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS, TargetError};
+use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS};
 
 /// Upper limit on a request's timeout, chosen to be shorter than clients wait for a response.
 const WAIT_MAX_MS: u64 = 20_000;
@@ -349,8 +351,7 @@ impl Changes {
                     .responses
                     .push(change.respond(Err(Refusal::new(error, message))));
             }
-            let written = check_promotion(cx, &change.kind).and_then(|()| {
-                check_retention(cx, &change.kind)?;
+            let written = check_voters(cx, &change.kind).and_then(|()| {
                 carry_out(cx.now, cx.replica, &change.kind)
                     .map_err(|error| refusal(cx.now, cx.replica, &change.kind, error))
             });
@@ -408,8 +409,11 @@ impl Changes {
     }
 }
 
-/// Makes the addition of a voter wait while another voter would refuse the node.
-fn check_promotion(cx: &Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
+/// Makes a change wait until the voters agree on retention, or would admit a new voter.
+fn check_voters(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
+    if let ChangeKind::Policy { changes, .. } = kind {
+        return check_retention(cx, changes).map_err(|refusal| (refusal, true));
+    }
     if let ChangeKind::Change {
         change: VoterChange::Add(voter),
         ..
@@ -423,25 +427,6 @@ fn check_promotion(cx: &Context, kind: &ChangeKind) -> Result<(), (Refusal, bool
             Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message),
             true,
         ));
-    }
-    Ok(())
-}
-
-/// Makes a change of the log's settings wait while the voters may differ in what they have removed.
-fn check_retention(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, bool)> {
-    if let ChangeKind::Policy { changes, .. } = kind
-        && let Ok((policy, settings)) = with_changes(cx.replica, changes)
-        && let awaited = cx
-            .replica
-            .awaited_for_retention(cx.now, policy, settings.conditions)
-        && !awaited.is_empty()
-    {
-        let message = format!(
-            "these voters have not confirmed which records retention has removed: {}. Start or \
-             remove them, and try again",
-            named(&awaited)
-        );
-        return Err((Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message), true));
     }
     Ok(())
 }
@@ -692,14 +677,6 @@ fn unsupported(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal
     refusal.targets = target_errors(ids, ErrorCode::UNSUPPORTED_VERSION);
     let may_wait = is_upgrade || matches!(kind, ChangeKind::Policy { .. });
     (refusal, may_wait)
-}
-
-fn target_errors(ids: &[NodeId], error_code: ErrorCode) -> Vec<TargetError> {
-    let error = |voter_id: &NodeId| TargetError {
-        voter_id: *voter_id,
-        error_code,
-    };
-    ids.iter().map(error).collect()
 }
 
 fn invalid_voters(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, bool) {

@@ -3,6 +3,7 @@
 
 use super::broker::Broker;
 use super::context::{Context, Requester};
+use super::refusals::{Refusal, named};
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_format::{
@@ -126,6 +127,23 @@ pub(super) fn sets_conditions(replica: &Replica, configs: &[AlteredConfig]) -> b
         .derived_state()
         .is_none_or(|state| state.conditions.is_some());
     configs.iter().any(is_of_conditions) && (is_new || has_had_them)
+}
+
+/// Refuses changes that must wait, because the voters may differ in what retention has removed.
+pub(super) fn check_retention(cx: &mut Context, configs: &[AlteredConfig]) -> Result<(), Refusal> {
+    let (policy, settings) = with_changes(cx.replica, configs).expect("they were accepted");
+    let awaited = cx
+        .replica
+        .awaited_for_retention(cx.now, policy, settings.conditions);
+    if awaited.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "these voters have not confirmed which records retention has removed: {}. Start or remove \
+         them, and try again",
+        named(&awaited)
+    );
+    Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message))
 }
 
 /// Appends the records for changes that [`with_changes`] has just accepted.

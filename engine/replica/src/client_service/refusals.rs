@@ -101,3 +101,11 @@ pub(super) fn reassignment_response(topic: &str, outcome: Result<(), Refusal>) -
     }];
     response.into()
 }
+
+pub(super) fn target_errors(ids: &[NodeId], error_code: ErrorCode) -> Vec<TargetError> {
+    let error = |voter_id: &NodeId| TargetError {
+        voter_id: *voter_id,
+        error_code,
+    };
+    ids.iter().map(error).collect()
+}
