@@ -127,7 +127,20 @@ impl Runner {
         Vec::from_iter(names.lines().map(|name| format!("{suite}/{name}")))
     }
 
+    /// Runs a test, and starts it once more if it skips itself before it begins. etcd's check for
+    /// leaked goroutines does that whenever its process gets no CPU for 10 ms.
     pub fn run(&self, test: &str) -> Report {
+        let report = self.run_once(test);
+        let has_not_begun = report.verdict == Verdict::Skipped
+            && read(&report.log).contains("Found leaked goroutined BEFORE test");
+        if has_not_begun {
+            self.run_once(test)
+        } else {
+            report
+        }
+    }
+
+    fn run_once(&self, test: &str) -> Report {
         let (suite, name) = test.split_once('/').unwrap();
         // The path of a Unix socket must be short, so this is not below `target`.
         let dir = TempDir::new().unwrap();
