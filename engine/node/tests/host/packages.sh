@@ -83,7 +83,7 @@ debian_etcd() {
   serve_etcd chroot root env $variables setpriv --reuid "$(setting User)" \
     --regid "$(setting Group)" --clear-groups "$(setting ExecStart)"
   chroot root dpkg --no-triggers --purge quorate-etcd
-  test ! -e root/usr/bin/quorate-etcd -a -s data/meta.properties
+  test ! -e root/usr/bin/quorate-etcd -a -s data/member/wal/meta.properties
 }
 
 # The same files as in a container of docs/deploy/Dockerfile.etcd.
