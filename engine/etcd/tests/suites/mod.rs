@@ -42,6 +42,12 @@ const LONGEST: [&str; 11] = [
 /// concurrency they would miss their own deadlines.
 const TESTS_PER_CPU: usize = 4;
 
+/// Returns whether a test starts about a hundred `curl` processes at once. Each is in a session of
+/// its own, and together they keep the calls of any other test from the CPUs for seconds.
+fn saturates_machine(test: &str) -> bool {
+    test.starts_with("e2e/TestCurlV3_MaxStreams_") && test.ends_with("_Medium")
+}
+
 /// Returns whether a test matches a pattern, which is a full name or a prefix followed by `*`.
 fn matches(pattern: &str, test: &str) -> bool {
     let start = pattern.strip_suffix('*');
@@ -83,20 +89,26 @@ fn run_all(
     tests.retain(|test| !NEVER.contains(test));
     let place = |test| LONGEST.iter().position(|long| matches(long, test));
     tests.sort_by_key(|test| place(*test).unwrap_or(usize::MAX));
+    let (exclusive, tests): (Vec<_>, Vec<_>) =
+        tests.into_iter().partition(|test| saturates_machine(test));
     let (waiting, reports) = (Mutex::new(tests.into_iter()), Mutex::new(Vec::new()));
     let next = || waiting.lock().next();
+    let run = |test| {
+        let report = runner.run(test);
+        finished(&report);
+        reports.lock().push(report);
+    };
     let cpus = std::thread::available_parallelism().unwrap().get();
     std::thread::scope(|scope| {
         for _ in 0..cpus * TESTS_PER_CPU {
             scope.spawn(|| {
                 while let Some(test) = next() {
-                    let report = runner.run(test);
-                    finished(&report);
-                    reports.lock().push(report);
+                    run(test);
                 }
             });
         }
     });
+    exclusive.into_iter().for_each(run);
     reports.into_inner()
 }
 
