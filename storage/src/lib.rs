@@ -97,6 +97,7 @@ pub use tools::live_copy::trim_live_copy;
 pub use tools::recover::Survivor;
 pub use tools::remains::Remains;
 pub use tools::restore::{Restore, copy_over_gap, is_left_by_restore};
+pub use tools::rollback::DurablePosition;
 pub use tools::successor::Successor;
 pub use tools::swap::{ENFORCED_NAME, finish_swap, is_swap_interrupted};
 pub use tools::verify::{VerifyFault, VerifyReport, verify_dir};

@@ -4,6 +4,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod durable;
 mod embedded;
 mod link;
 #[doc(hidden)]
@@ -16,6 +17,8 @@ mod released;
 pub mod start;
 mod thread_group;
 
+#[doc(hidden)]
+pub use durable::DurableProgress;
 pub use embedded::backup::write_backup;
 pub use embedded::config::Config;
 pub use embedded::node::Node;
@@ -40,4 +43,4 @@ pub use quorate_state::{
     StateMachine, Status,
 };
 #[doc(hidden)]
-pub use quorate_storage::trim_live_copy;
+pub use quorate_storage::{DurablePosition, trim_live_copy};

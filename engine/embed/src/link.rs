@@ -1,5 +1,6 @@
 //! The queues between application threads, the raft loop and the apply thread.
 
+use crate::durable::DurableProgress;
 use crate::machine::file_system::FileSystem;
 use crate::process::Controls;
 use crossbeam_queue::{ArrayQueue, SegQueue};
@@ -29,6 +30,7 @@ pub(crate) struct Link {
     pub guard: OnceLock<Arc<Guard>>,
     pub file_system: OnceLock<FileSystem>,
     pub pages: OnceLock<Weak<Pages>>,
+    pub durable: OnceLock<Arc<DurableProgress>>,
     pub peer_pages: OnceLock<HttpPages>,
     /// Observers to which this leader should announce itself.
     pub invitations: ArrayQueue<Peer>,
@@ -48,6 +50,7 @@ impl Link {
             guard: OnceLock::new(),
             file_system: OnceLock::new(),
             pages: OnceLock::new(),
+            durable: OnceLock::new(),
             peer_pages: OnceLock::new(),
             invitations: ArrayQueue::new(16),
         })

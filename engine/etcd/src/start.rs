@@ -150,7 +150,11 @@ async fn serve(
     let (ports, _socket_files) = ports::open(&settings).await?;
     let mut setup = node::configure(flags, dir, &cluster)?;
     let mut layout = found.layout;
-    if witness::is_copy(dir, &cluster.first) {
+    if !is_forced && copies::join_if_peer_has_copy(dir, &cluster).await? {
+        return Ok(Next::StartAgain);
+    }
+    let is_copy = witness::is_copy(dir, &cluster.first);
+    if is_copy {
         let members = tokio::select! {
             biased;
             () = std::future::ready(()), if is_forced => None,
@@ -193,12 +197,15 @@ async fn serve(
             is_learner: false,
         },
         initial_members: cluster.initial_members(),
-        is_forced,
+        is_forced: is_forced || is_copy,
         follows_update: cluster.follows_update(),
     };
     let (machine, config) = (Machine::default(), setup.config.clone());
     let node = node::start(dir, layout, &cluster, setup, machine.clone())?;
     outdate_copies(dir, layout, true);
+    let _recorder = (layout == Layout::Nested)
+        .then(|| witness::Recorder::start(dir, node.durable_progress()))
+        .transpose()?;
     if let Some(own) = &settings.self_signed {
         own.save();
     }
@@ -227,7 +234,6 @@ async fn serve(
         () = signalled => Stop::Exit,
         stop = supervisor.run() => stop,
         _ = node.stopped() => Stop::Exit,
-        () = witness::keep_stamping(&member, dir), if layout == Layout::Nested => Stop::Exit,
     };
     listeners.shutdown().await;
     server.stop().await;
@@ -256,7 +262,10 @@ async fn finish(supervisor: &Supervisor<'_>, stop: Stop) -> Result<Next, Box<dyn
         }
         return Err(error.into());
     }
-    outdate_copies(dir, layout, false);
+    // If `member` was replaced under the running process, the next start must still notice.
+    if !witness::has_gone_back(dir) {
+        outdate_copies(dir, layout, false);
+    }
     match stop {
         Stop::Exit => Ok(Next::End),
         Stop::NewPeerUrl | Stop::NewLayout => Ok(Next::StartAgain),

@@ -10,7 +10,8 @@ use crate::disk::{Disk, OpenMode};
 use crate::error::RecoveryError;
 use crate::log::known_end::KNOWN_END_NAME;
 use crate::log::marks::identity_in_marks;
-use crate::segment::{SegmentFile, parse_segment_name, segment_path};
+use crate::recovery::inspect::segments_of;
+use crate::segment::{SegmentFile, segment_path};
 use crate::tools::remains::Remains;
 use quorate_format::BATCH_BYTES_LIMIT;
 use quorate_raft::DirectoryId;
@@ -30,8 +31,7 @@ const SECTOR_BYTES: u64 = 512;
 /// Fails if the active segment cannot be read or truncated.
 #[doc(hidden)]
 pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
-    let names = dir.read_dir()?.flatten().map(|entry| entry.file_name());
-    let bases = names.filter_map(|name| Some(parse_segment_name(name.to_str()?)?.0));
+    let bases = segments_of(&FileDisk.list(dir)?).into_iter();
     let last = segment_path(dir, bases.max().unwrap_or_default(), SegmentFile::Log);
     // Without marks, the copy is of a closed log or has lost its end. Recovery tells which.
     if !last.exists() || identity_in_marks(&FileDisk.open(&last, OpenMode::ReadDirect)?)?.is_none()

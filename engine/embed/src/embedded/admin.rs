@@ -119,6 +119,14 @@ impl<S: StateMachine> Node<S> {
         }
     }
 
+    /// Returns a view of what the node has made durable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn durable_progress(&self) -> std::sync::Arc<crate::durable::DurableProgress> {
+        let durable = self.handle.runner.link.durable.get();
+        durable.cloned().expect("the node has started")
+    }
+
     /// Replaces the JSON documents that the controller listener serves over HTTP, by their paths.
     #[doc(hidden)]
     pub fn publish_peer_pages(&self, pages: Vec<(&'static str, String)>) {

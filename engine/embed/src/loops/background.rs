@@ -26,6 +26,7 @@
 mod scans;
 mod threads;
 
+use crate::durable::DurableProgress;
 use crate::loops::disk_budget::DiskBudget;
 use crate::loops::disk_budget::share::Share;
 use crate::loops::disk_budget::sliced_disk::SlicedDisk;
@@ -136,6 +137,7 @@ struct Shared {
     appended: Appended,
     budget: Arc<DiskBudget>,
     catch_up: Arc<Share>,
+    durable: Arc<DurableProgress>,
     zeros_saving_ns: OnceLock<u64>,
 }
 
@@ -185,6 +187,7 @@ impl Background {
             appended: Appended::default(),
             catch_up: Share::new(&budget, CATCH_UP_PER_LOG_BYTE),
             budget,
+            durable: Arc::default(),
             zeros_saving_ns: OnceLock::new(),
         });
         let (mailbox, watched) = (Arc::clone(&results), Arc::clone(&shared));
@@ -218,6 +221,10 @@ impl Background {
 
     pub(super) fn dir_watch(&self) -> &DirWatch {
         &self.shared.dir_watch
+    }
+
+    pub(crate) fn durable(&self) -> &Arc<DurableProgress> {
+        &self.shared.durable
     }
 
     pub(super) fn budget(&self) -> &DiskBudget {
@@ -262,6 +269,9 @@ impl Background {
                 true => write_quorum_state_without_voters(&FileDisk, dir, &election),
                 false => write_quorum_state(&FileDisk, dir, &election, &shared.voters),
             };
+            if result.is_ok() {
+                shared.durable.on_election_stored(election.epoch);
+            }
             Done::ElectionPersisted { seq, result }
         });
     }

@@ -65,7 +65,7 @@ use quorate_replica::client_service::{Answer, ClientService};
 use quorate_replica::member::{Member, Stage};
 use quorate_replica::replica::Replica;
 use quorate_ring::{Completion, Ring};
-use quorate_storage::StorageError;
+use quorate_storage::{LogEvent, StorageError};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -426,6 +426,9 @@ impl RaftLoop {
                 if let Some(times) = done.times {
                     self.gathering
                         .on_flushed(times.flushed.0.saturating_sub(times.started.0));
+                }
+                if let LogEvent::Flushed(flushed) = &done.event {
+                    self.background.durable().on_flushed(flushed);
                 }
                 self.member.on_log_event(now, &done.event);
             }

@@ -510,6 +510,8 @@ impl Node {
         let controllers =
             self.connections(ListenerKind::Controller, tags::CONTROLLERS, peer_limits);
         if let Some(link) = link {
+            link.durable
+                .get_or_init(|| Arc::clone(background.durable()));
             link.peer_pages.get_or_init(|| controllers.http_pages());
         }
         let problems = &self.shared.problems;

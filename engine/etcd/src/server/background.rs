@@ -2,7 +2,7 @@
 //! and auto-compaction.
 
 use super::member::{Condition, Member};
-use super::{memory, pages, renewals, voters};
+use super::{members, memory, pages, renewals, voters};
 use crate::api::messages::Revision;
 use crate::state::ids::member_id;
 use crate::state::life_cycle::Phase;
@@ -75,6 +75,7 @@ async fn maintain_auth(member: Arc<Member>) {
 async fn follow_leader(member: Arc<Member>) {
     let (mut leaderless, mut current_at, mut epoch) = (Duration::ZERO, Instant::now(), 0);
     let mut had_majority = false;
+    let mut published = None;
     loop {
         let status = member.node.status();
         if status.leader.is_some() {
@@ -99,7 +100,11 @@ async fn follow_leader(member: Arc<Member>) {
         if leaderless >= CUT_OFF_AFTER && !member.condition().is_cut_off {
             warn_of_missing_votes(&member);
         }
-        pages::publish_for_peers(&member);
+        let listed = members::listed(&member);
+        if published.as_ref() != Some(&listed) {
+            pages::publish_for_peers(&member, listed.clone());
+            published = Some(listed);
+        }
         member.condition.send_if_modified(|known| {
             let now = Condition {
                 is_cut_off: leaderless >= CUT_OFF_AFTER,

@@ -2,8 +2,8 @@
 
 use super::member::Member;
 use super::sink::Page;
-use super::{members, metrics, probes};
-use crate::api::messages::{CLUSTER_VERSION, VERSION};
+use super::{metrics, probes};
+use crate::api::messages::{CLUSTER_VERSION, MemberInfo, VERSION};
 use hyper::Uri;
 use rustix::process::{Resource, getrlimit};
 use serde_json::json;
@@ -48,8 +48,8 @@ fn versions() -> String {
 }
 
 /// Updates `/members` and `/version` on the peer port, which the engine serves.
-pub fn publish_for_peers(member: &Member) {
-    let listed = members::listed(member).into_iter().map(|one| {
+pub fn publish_for_peers(member: &Member, listed: Vec<MemberInfo>) {
+    let listed = listed.into_iter().map(|one| {
         // Like etcd, omit empty fields.
         let mut entry = json!({ "id": one.id, "peerURLs": one.peer_urls });
         if one.is_learner {

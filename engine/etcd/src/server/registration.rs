@@ -53,8 +53,13 @@ pub async fn maintain(member: &Member, has_served: bool) -> Departure {
     loop {
         let (membership, is_voter) = (member.membership(), member.node.status().is_voter);
         let phase = membership.phase(member.info.id);
+        // The check may look up names, and a guest can stay one for long.
+        let is_check_due = phase != Phase::Guest || round.is_multiple_of(10);
         // A removed voter keeps running, because the quorum may need it to commit its removal.
-        if !is_voter && let Some(departure) = departure(member, &membership, has_served) {
+        if !is_voter
+            && is_check_due
+            && let Some(departure) = departure(member, &membership, has_served)
+        {
             return departure;
         }
         let is_new = !has_served && listed_since.is_none();

@@ -95,8 +95,6 @@ pub fn note(
         })?;
         if layout == Layout::Nested {
             witness::advance(dir, false)?;
-            // `keep_stamping` repeats and reports a failure.
-            let _ = witness::stamp(dir);
         }
         (noted.moved, noted.peers, noted.others) = (moved, peers, others);
     }

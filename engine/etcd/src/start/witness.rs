@@ -5,29 +5,33 @@
 //! *witness* file outside of it repeats that counter. `member` is a copy if the witness is missing,
 //! belongs to another directory, or is ahead.
 //!
-//! A copy from the run that a crash has ended has the current counter. So while its log advances, a
-//! member also *stamps* one file in `member` and then the witness with the same modification time,
-//! which costs no flush. A file that was put back has an older stamp, or none, or has changed later
-//! than the witness. The stamps are ignored if the witness has none, as after a clean stop.
+//! A copy from the run that a crash has ended has the current counter. So a thread also records in
+//! the witness how far the member's epoch and log have advanced. Commits do not wait for that
+//! thread, so the witness may lag behind the log, but is never ahead of it.
 
 use super::directory::{self, FirstFlags, Mark, WITNESS};
-use super::layout::{ENGINE_LOG, Layout, WAL_FILE};
-use crate::server::member::{Member, random_id};
-use serde::{Deserialize, Serialize};
+use super::layout::{ENGINE_LOG, Layout};
+use crate::server::member::random_id;
+use quorate_engine::{DurablePosition, DurableProgress};
+use serde::Deserialize;
+use serde_json::json;
 use std::fs::{self, File};
-use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::io::{self, Write};
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::sync::mpsc::{self, TryRecvError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
-const STAMP_INTERVAL: Duration = Duration::from_millis(100);
-/// The part below a millisecond by which a stamp differs from an ordinary modification time.
-const STAMP_NANOS: u32 = 595_595;
-/// The longest time from reading the clock until the witness has its stamp.
-const STAMP_DELAY_MAX: Duration = Duration::from_millis(20);
+/// The shortest time between two updates of the position. Copying a log takes longer than this.
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
+/// The shortest time between two flushes of the position, which only a power failure needs.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 struct Witness {
+    /// The fields of a [`DurablePosition`], in the order of [`head`].
+    position: (i32, i32, i64),
     mark: Mark,
     /// The peer URLs of the other members, of which an old copy may know nothing.
     others: Vec<String>,
@@ -37,102 +41,90 @@ fn read(dir: &Path) -> Option<Witness> {
     serde_json::from_slice(&fs::read(dir.join(WITNESS)).ok()?).ok()
 }
 
-fn stamp_of(path: &Path) -> Option<SystemTime> {
-    let modified = fs::metadata(path).ok()?.modified().ok()?;
-    let nanos = modified.duration_since(UNIX_EPOCH).ok()?.subsec_nanos();
-    (nanos % 1_000_000 == STAMP_NANOS).then_some(modified)
+/// Formats the start of the witness file. Its length is fixed, so it can be overwritten in place.
+fn head(position: DurablePosition) -> String {
+    let DurablePosition {
+        epoch,
+        log_epoch,
+        log_end,
+    } = position;
+    format!(r#"{{"position":[{epoch:11},{log_epoch:11},{log_end:20}],"#)
 }
 
-fn has_old_stamp(dir: &Path) -> bool {
-    stamp_of(&dir.join(WITNESS)) > stamp_of(&Layout::Nested.files(dir).join(WAL_FILE))
-}
+/// Keeps the position in the witness current until it is dropped.
+pub struct Recorder(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
 
-/// Returns when the file's inode last changed, which no copy can preserve. A backup with hard links
-/// changes that time too, so it does not count for such a file.
-fn change_time(path: &Path) -> Option<SystemTime> {
-    let found = fs::metadata(path).ok().filter(|found| found.nlink() == 1)?;
-    Some(
-        UNIX_EPOCH
-            + Duration::new(
-                found.ctime().try_into().ok()?,
-                found.ctime_nsec().try_into().ok()?,
-            ),
-    )
-}
-
-/// Returns whether the file in `member` was replaced by one with the current stamp. That is unknown
-/// if the witness has changed too, as in a move or a `chown` of the whole data directory.
-fn is_rewritten(dir: &Path) -> Option<bool> {
-    let (inner, witness) = (Layout::Nested.files(dir).join(WAL_FILE), dir.join(WITNESS));
-    let (stamp, changed) = (stamp_of(&witness)?, change_time(&witness)?);
-    (changed <= stamp + STAMP_DELAY_MAX)
-        .then(|| stamp_of(&inner) == Some(stamp) && change_time(&inner) > Some(changed))
-}
-
-/// Returns whether a file was copied into the log since the last stamp before a crash. Only a
-/// copy can be created later than it was modified, and `chown` changes neither time.
-fn has_copied_file(dir: &Path) -> bool {
-    let times = |path: &Path| {
-        let found = fs::metadata(path).ok()?;
-        found.created().ok().zip(found.modified().ok())
-    };
-    let (witness, log) = (
-        dir.join(WITNESS),
-        Layout::Nested.files(dir).join(ENGINE_LOG),
-    );
-    let is_original = |(created, _): &(SystemTime, _)| {
-        stamp_of(&witness).is_some_and(|stamp| *created <= stamp + STAMP_DELAY_MAX)
-    };
-    let Some((_, stamp)) = times(&witness).filter(is_original) else {
-        return false;
-    };
-    let files = log.read_dir().into_iter().flatten().flatten();
-    files
-        .filter_map(|file| times(&file.path()))
-        .any(|(created, modified)| created > stamp.max(modified))
-}
-
-pub fn stamp(dir: &Path) -> io::Result<()> {
-    // If `member` was replaced under the running process, the next start must still notice.
-    if has_old_stamp(dir) {
-        return Ok(());
+impl Recorder {
+    pub fn start(dir: &Path, progress: Arc<DurableProgress>) -> io::Result<Self> {
+        let (alive, dropped) = mpsc::channel();
+        let path = dir.join(WITNESS);
+        let builder = thread::Builder::new().name("witness".to_owned());
+        let thread = builder.spawn(move || record(&path, &progress, &dropped))?;
+        Ok(Self(Some((alive, thread))))
     }
-    let paths = [Layout::Nested.files(dir).join(WAL_FILE), dir.join(WITNESS)];
-    let millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-    let now = UNIX_EPOCH + Duration::from_millis(millis) + Duration::new(0, STAMP_NANOS);
-    let next = stamp_of(&paths[0]).map_or(now, |last| now.max(last + Duration::from_millis(1)));
-    paths
-        .iter()
-        .try_for_each(|path| File::open(path)?.set_modified(next))
 }
 
-/// Renews the stamps whenever the member has voted or its log has advanced. Never returns.
-pub async fn keep_stamping(member: &Member, dir: &Path) {
-    let mut stamped = None;
-    loop {
-        let status = member.node.status();
-        let progress = (status.epoch, status.committed);
-        if (stamped.replace(progress) != Some(progress) || is_rewritten(dir) == Some(true))
-            && let Err(error) = stamp(dir)
-        {
-            tracing::debug!(
-                "cannot set a modification time in {}: {error}",
-                dir.display()
-            );
+impl Drop for Recorder {
+    fn drop(&mut self) {
+        if let Some((alive, thread)) = self.0.take() {
+            drop(alive);
+            thread.thread().unpark();
+            let _ = thread.join();
         }
-        tokio::time::sleep(STAMP_INTERVAL).await;
     }
+}
+
+fn record(path: &Path, progress: &DurableProgress, dropped: &mpsc::Receiver<()>) {
+    let mut recorded = DurablePosition::default();
+    let (mut unflushed, mut flushed_at) = (None::<File>, Instant::now());
+    while dropped.try_recv() == Err(TryRecvError::Empty) {
+        let position = progress.watch();
+        if std::mem::replace(&mut recorded, position) == position {
+            thread::park_timeout(FLUSH_INTERVAL);
+            if progress.watch() != recorded {
+                continue;
+            }
+        } else {
+            // After a failure, the older position is still a valid lower bound.
+            unflushed = overwrite_position(path, position).ok();
+            thread::sleep(WRITE_INTERVAL);
+        }
+        if let Some(file) = unflushed.take_if(|_| flushed_at.elapsed() >= FLUSH_INTERVAL) {
+            let _ = file.sync_data();
+            flushed_at = Instant::now();
+        }
+    }
+}
+
+/// Opens the file for each update, because [`advance`] replaces it.
+fn overwrite_position(path: &Path, position: DurablePosition) -> io::Result<File> {
+    let mut file = File::options().write(true).open(path)?;
+    file.write_all(head(position).as_bytes())?;
+    Ok(file)
 }
 
 /// Returns whether the `member` directory with the flags `first` may have forgotten something.
 pub fn is_copy(dir: &Path, first: &FirstFlags) -> bool {
-    first.data_mark.is_some_and(|mark| {
-        is_outdated(dir, mark) || is_rewritten(dir) == Some(true) || has_copied_file(dir)
-    })
+    first
+        .data_mark
+        .is_some_and(|mark| is_outdated(dir, mark) || has_gone_back(dir))
 }
 
 fn is_outdated(dir: &Path, mark: Mark) -> bool {
-    read(dir).is_none_or(|witness| !mark.follows(witness.mark)) || has_old_stamp(dir)
+    read(dir).is_none_or(|witness| !mark.follows(witness.mark))
+}
+
+/// Returns whether the stopped member's log is behind the position in the witness.
+pub fn has_gone_back(dir: &Path) -> bool {
+    read(dir).is_some_and(|witness| {
+        let (epoch, log_epoch, log_end) = witness.position;
+        let position = DurablePosition {
+            epoch,
+            log_epoch,
+            log_end,
+        };
+        position.is_ahead_of(&Layout::Nested.files(dir).join(ENGINE_LOG))
+    })
 }
 
 /// Returns the peer URLs of all other members that a copy or its witness knows of.
@@ -156,13 +148,15 @@ pub fn advance(dir: &Path, accepts_copy: bool) -> Result<(), String> {
     let Some(first) = directory::first_flags(&files)? else {
         return Ok(());
     };
-    let write = |mark| {
-        directory::write_whole(&dir.join(WITNESS), |file| {
-            let witness = Witness {
-                mark,
-                others: first.others.clone(),
-            };
-            Ok(serde_json::to_writer(file, &witness)?)
+    let write = |mark: Mark| {
+        let head = head(DurablePosition::default());
+        let text = format!(
+            r#"{head}"mark":{},"others":{}}}"#,
+            json!(mark),
+            json!(first.others)
+        );
+        directory::write_whole(&dir.join(WITNESS), |mut file| {
+            file.write_all(text.as_bytes())
         })
     };
     match first.data_mark {

@@ -90,19 +90,34 @@ fn a_copy_from_the_run_that_a_crash_ended_is_recognized() {
     let mut members = Members::new(2, "")
         .detection(FailureDetection::Default)
         .started();
-    let stamped = "member/wal/quorate-etcd.wal";
-    members.shell(&format!("cp -a m0.etcd/{stamped} copy"));
-    let modified = |path: PathBuf| fs::metadata(path).unwrap().modified().unwrap();
-    members.wait_for("a later stamp", || {
-        members.session(0).run("until puts a");
-        let witnessed = modified(data(&members, "member-mark.json"));
-        let is_stamp = witnessed == modified(data(&members, stamped));
-        (is_stamp && witnessed > modified(members.path("copy").into())).then_some(())
-    });
+    members.session(0).run("until puts a");
+    members.shell("cp -a m0.etcd/member copy");
+    let witness = || fs::read(data(&members, "member-mark.json")).unwrap();
+    // The first change of the witness may still be for a write that the copy has.
+    for _ in 0..2 {
+        let earlier = witness();
+        members.wait_for("a later position", || {
+            members.session(0).run("until puts b");
+            (witness() != earlier).then_some(())
+        });
+    }
     members.kill(0);
-    members.shell(&format!("cp -a copy m0.etcd/{stamped}"));
+    members.shell("cp -a copy/. m0.etcd/member; chmod -R u+w m0.etcd");
     members.start(0);
     members.wait_for_log(0, "is a copy, which may lack votes");
+}
+
+#[test]
+fn empty_members_found_no_cluster_beside_a_waiting_copy() {
+    let mut members = copied(3);
+    members.kill_all();
+    members.shell(&format!("{PUT_ON_NEW_DISK}; rm -r m1.etcd m2.etcd"));
+    members.start(0);
+    members.wait_for_log(0, "is a copy, which may lack votes");
+    (1..3).for_each(|member| members.start(member));
+    for member in 1..3 {
+        members.wait_for_log(member, "waits for the cluster to join");
+    }
 }
 
 #[test]
@@ -110,6 +125,9 @@ fn whole_directories_keep_their_votes_and_a_last_copy_can_be_forced() {
     let mut members = copied(3);
     members.kill_all();
     members.shell("for dir in m?.etcd; do cp -r $dir moved; rm -r $dir; mv moved $dir; done");
+    members.start_all();
+    members.kill_all();
+    members.shell("for dir in m?.etcd; do cp -al $dir/member linked; rm -r linked; done");
     members.start_all();
     members.kill_all();
     members.shell(PUT_ON_NEW_DISK);
