@@ -449,7 +449,7 @@ keys! {
          append. Higher values let replicas catch up sooner and slow down commits. The limit does \
          not apply while no client appends. If the reads delay its own writes, the leader reads \
          less, but at least twice the amount that clients append. In `quorate-etcd`, and in an \
-         embedded node from `Config::new` or `Config::join`, the default is the maximum.";
+         embedded node from `Config::new` or `Config::join`, a fast disk raises the default.";
     TAIL_BYTES = "log.tail.bytes", bytes(MIB, 16 * 1024 * MIB), Value("33554432"),
         "The newest part of the log, kept in memory for followers and consumers. Higher values \
          let them lag further before the leader reads from disk. It must not be below \

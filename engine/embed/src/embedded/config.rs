@@ -211,8 +211,11 @@ impl Config {
                 .set("listeners", format!("CONTROLLER://{address}"))
                 .set("controller.listener.names", "CONTROLLER")
                 .set("admin.listener", "none")
-                // A new node needs the whole state, so only the disk budget paces its catch-up.
-                .set("fetch.catch.up.bytes.per.s", 1_u64 << 40)
+                // A new node needs the whole state, so a fast disk must speed up its catch-up.
+                .set(
+                    "fetch.catch.up.bytes.per.s",
+                    quorate_raft::Pacer::RATE_BY_DISK,
+                )
                 .set("quorate.connections.max", 256),
         }
     }

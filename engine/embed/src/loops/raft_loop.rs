@@ -424,8 +424,9 @@ impl RaftLoop {
             Ok(Some(done)) => {
                 self.observer.on_log(&done);
                 if let Some(times) = done.times {
-                    self.gathering
-                        .on_flushed(times.flushed.0.saturating_sub(times.started.0));
+                    let nanos = times.flushed.0.saturating_sub(times.started.0);
+                    self.gathering.on_flushed(nanos);
+                    self.member.replica.on_flush_time(nanos);
                 }
                 if let LogEvent::Flushed(flushed) = &done.event {
                     self.background.durable().on_flushed(flushed);

@@ -30,6 +30,9 @@ impl Pacer {
     /// The default base rate of background work while clients are appending.
     pub const BYTES_PER_S: u64 = 32 << 20;
 
+    /// The configured rate that lets the speed of the disk decide the pace of catch-up.
+    pub const RATE_BY_DISK: u64 = (1 << 40) - 1;
+
     #[must_use]
     pub fn new(bytes_per_s: u64, times_appended: u64) -> Self {
         Self {
@@ -50,6 +53,11 @@ impl Pacer {
         }
         self.busy_until = now.plus_ms(BUSY_MS);
         self.earn(bytes.saturating_mul(self.times_appended).cast_signed());
+    }
+
+    /// Changes the base rate, and keeps the budget.
+    pub fn set_rate(&mut self, bytes_per_s: u64) {
+        self.bytes_per_s = bytes_per_s.max(1);
     }
 
     fn earn(&mut self, bytes: i64) {

@@ -4,6 +4,10 @@
 //! is throttled, because its reads, writes and flushes would delay commits, each of which waits for
 //! one small write. The allowed rate is always higher than the append rate, so the limit never
 //! keeps a replica from catching up.
+//!
+//! With [`Pacer::RATE_BY_DISK`], the base rate follows the disk's fastest recent flush. A local
+//! disk then leaves the pace to the disk budget. A network volume keeps about the default rate,
+//! because the budget alone let the p99 of its commits rise by a quarter.
 
 use super::{ReadId, Replica};
 use crate::work::Work;
@@ -17,6 +21,12 @@ const BYTES_AT_ONCE: usize = 128 * 1024;
 
 /// Extra catch-up bytes allowed per byte that clients append, on top of the base rate.
 const TIMES_APPENDED: u64 = 2;
+
+/// A rate that follows the disk allows [`BYTES_AT_ONCE`] in the time of this many flushes.
+const FLUSHES_PER_READ: u64 = 5;
+
+/// The fastest flush is forgotten by this fraction at each later one, in case the disk slows down.
+const FORGETTING_DIVISOR: u64 = 1024;
 
 /// A disk read on behalf of a lagging replica.
 #[derive(Debug)]
@@ -32,6 +42,8 @@ pub(crate) enum DiskRead {
 pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
     pacer: Pacer,
     held: VecDeque<R>,
+    /// The time of the fastest recent flush, if the base rate follows it.
+    fastest_flush_ns: Option<u64>,
 }
 
 impl<R> CatchUp<R> {
@@ -39,11 +51,21 @@ impl<R> CatchUp<R> {
         Self {
             pacer: Pacer::new(bytes_per_s, TIMES_APPENDED),
             held: VecDeque::new(),
+            fastest_flush_ns: (bytes_per_s == Pacer::RATE_BY_DISK).then_some(u32::MAX.into()),
         }
     }
 
     pub(crate) fn set_rate(&mut self, bytes_per_s: u64) {
         self.pacer = Pacer::new(bytes_per_s, TIMES_APPENDED);
+        self.fastest_flush_ns = None;
+    }
+
+    fn on_flush_time(&mut self, nanos: u64) {
+        if let Some(fastest) = &mut self.fastest_flush_ns {
+            *fastest = nanos.clamp(1, *fastest + fastest.div_ceil(FORGETTING_DIVISOR));
+            let rate = BYTES_AT_ONCE as u64 * 1_000_000_000 / (FLUSHES_PER_READ * *fastest);
+            self.pacer.set_rate(rate.max(Pacer::BYTES_PER_S));
+        }
     }
 
     /// Records that clients have appended `bytes` bytes.
@@ -88,6 +110,13 @@ impl<R> CatchUp<R> {
 }
 
 impl Replica {
+    /// Reports how long the write and the fsync of a group took.
+    #[doc(hidden)]
+    #[inline]
+    pub fn on_flush_time(&mut self, nanos: u64) {
+        self.catch_up.on_flush_time(nanos);
+    }
+
     /// Starts a read for a lagging replica, or queues it if the rate limit is exceeded.
     pub(super) fn start_paced_read(&mut self, now: Instant, id: ReadId, read: DiskRead) {
         self.catch_up.hold((id, read));
@@ -116,7 +145,10 @@ mod tests {
     /// Returns how many bytes a continuously fetching replica receives in one second, while clients
     /// append `appended` bytes per millisecond.
     fn sent_in_a_second(appended: usize) -> usize {
-        let mut catch_up = CatchUp::new(BYTES_PER_S);
+        sent_by(CatchUp::new(BYTES_PER_S), appended)
+    }
+
+    fn sent_by(mut catch_up: CatchUp<()>, appended: usize) -> usize {
         let mut sent = 0;
         catch_up.hold(());
         for ms in 0..1000 {
@@ -144,6 +176,20 @@ mod tests {
         let beside_many = sent_in_a_second(100_000) / MIB;
         assert!((200..=240).contains(&beside_many), "{beside_many} MiB");
         assert_eq!(sent_in_a_second(0) / MIB, 1000, "as much as it asks for");
+    }
+
+    #[test]
+    fn only_a_fast_disk_raises_a_rate_that_follows_the_disk() {
+        let mib_per_s = |rate, flushes_us: [u64; 2]| {
+            let mut catch_up = CatchUp::new(rate);
+            for micros in flushes_us {
+                catch_up.on_flush_time(micros * 1000);
+            }
+            sent_by(catch_up, 100) / MIB
+        };
+        assert_eq!(mib_per_s(Pacer::RATE_BY_DISK, [100, 9000]), 249);
+        assert_eq!(mib_per_s(Pacer::RATE_BY_DISK, [800, 9000]), 32);
+        assert_eq!(mib_per_s(BYTES_PER_S, [100, 100]), 32);
     }
 
     #[test]
