@@ -9,6 +9,7 @@
 //! connections on one ring. `library` sends the load through `quorate-client` instead.
 
 pub(crate) mod bandwidth;
+mod existing;
 pub(crate) mod leader;
 mod library;
 pub(crate) mod load;
@@ -16,11 +17,14 @@ pub(crate) mod session;
 #[cfg(test)]
 mod tests;
 
-use crate::latency::Latencies;
+use crate::latency::{HistogramLog, Latencies};
 use crate::output;
 use crate::quorum::{Quorum, Setup};
 use crate::site::Site;
+use quorate_client::{ClientBuilder, ClientOptions};
+use quorate_security::ClientSecurity;
 use serde::Serialize;
+use std::cell::RefCell;
 use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -52,6 +56,12 @@ pub(crate) struct Arguments {
     /// Servers of a quorum. Default: the command starts three voters
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
     bootstrap_server: Vec<String>,
+    /// File with the TLS and login settings for these servers, as for the commands of `quorate`
+    #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
+    command_config: Option<PathBuf>,
+    /// Write the histogram of each measurement to this file, in HdrHistogram's log format
+    #[arg(long, value_name = "FILE", conflicts_with = "floor")]
+    histograms: Option<PathBuf>,
     /// Topic that the commits go to
     #[arg(long, default_value = "__cluster_metadata")]
     topic: String,
@@ -71,8 +81,7 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["bootstrap_server", "rate", "set"])]
     floor: bool,
     /// Make this kind of call through one shared client of `quorate-client`, with a task for each
-    /// of
-    /// --clients
+    /// of --clients
     #[arg(long, value_name = "CALL", conflicts_with_all = ["floor", "rate", "spin_us"])]
     library: Option<library::Call>,
     /// Print one JSON array
@@ -99,6 +108,16 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    /// Returns the time between two commits of an open loop, or zero for a closed loop.
+    pub(crate) fn interval(&self) -> Duration {
+        self.rate
+            .map_or(Duration::ZERO, |rate| Duration::from_secs_f64(1.0 / rate))
+    }
+
+    pub(crate) fn is_lone(&self) -> bool {
+        self.clients == 1
+    }
+
     /// Returns a plan for a single client with 256-byte records and a short warm-up.
     pub(crate) fn one_client(seconds: f64) -> Self {
         Self {
@@ -163,13 +182,56 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     let own = quorum.as_ref().map(Quorum::servers);
     let servers = own.as_ref().unwrap_or(&arguments.bootstrap_server);
-    if let Some(call) = arguments.library {
-        let run =
-            |plan: &Plan| library::run(servers, &arguments.topic, call, quorum.is_some(), plan);
-        return measure_all(run, plans, arguments.json);
+    measure_quorum(arguments, servers, plans.collect())
+}
+
+fn measure_quorum(
+    arguments: &Arguments,
+    servers: &[String],
+    mut plans: Vec<Plan>,
+) -> Result<(), Box<dyn Error>> {
+    let is_own = arguments.bootstrap_server.is_empty();
+    let security = arguments
+        .command_config
+        .as_deref()
+        .map(ClientSecurity::from_file);
+    let security = security.transpose()?.unwrap_or_default();
+    let client = || {
+        let options = ClientOptions {
+            topic: arguments.topic.clone(),
+            ..ClientOptions::default()
+        };
+        ClientBuilder::new(servers.join(","))
+            .options(options)
+            .security(security.clone())
+    };
+    let find = || leader::find_with(servers, &arguments.topic, &security);
+    let run = |plan: &Plan| match arguments.library {
+        Some(call) => library::run(client(), call, is_own, plan),
+        None => load::run_through_elections(&find, plan),
+    };
+    if !is_own {
+        find()
+            .map_err(|error| format!("{error}. Check --bootstrap-server and --command-config"))?;
+        let key = existing::choose_key(client());
+        plans.iter_mut().for_each(|plan| plan.key = key);
+        existing::announce(&plans, run)?;
     }
-    let leader = leader::find(servers, &arguments.topic)?;
-    measure_all(|plan| load::run(&leader, plan), plans, arguments.json)
+    let histograms = RefCell::new(HistogramLog::new());
+    let run_and_keep = |plan: &Plan| {
+        let latencies = run(plan)?;
+        if let Some(path) = &arguments.histograms {
+            let mut histograms = histograms.borrow_mut();
+            histograms.add(
+                &format!("{} clients", plan.clients),
+                plan.duration,
+                &latencies,
+            )?;
+            histograms.save(path)?;
+        }
+        Ok(latencies)
+    };
+    measure_all(run_and_keep, plans.into_iter(), arguments.json)
 }
 
 /// Runs the plans one after another and prints the results.

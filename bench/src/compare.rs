@@ -70,6 +70,9 @@ pub(crate) struct Arguments {
     /// Program of the Quorate voters. Default: `quorate` beside this program, built if necessary
     #[arg(long, value_name = "PATH")]
     quorate: Option<PathBuf>,
+    /// Leave out the quorum whose voters are pinned to CPUs
+    #[arg(long)]
+    unpinned: bool,
     /// Print one JSON array
     #[arg(long)]
     json: bool,

@@ -14,13 +14,14 @@ use std::time::Duration;
 
 /// The Fetch version used. In this version, the records start at a fixed position in the response.
 const VERSION: i16 = 4;
-/// The byte position of the partition's error code in a response frame.
-const ERROR_AT: usize = 26 + TOPIC.len();
+/// The byte position of the partition's error code in a response, without the topic's name.
+const ERROR_AT: usize = 26;
 const RECORDS_AT: usize = ERROR_AT + 26;
 
 pub(crate) struct Consumer {
     stream: BufReader<TcpStream>,
     fetch_bytes: i32,
+    pub(crate) topic: &'static str,
     /// The next offset to read.
     pub(crate) next: Offset,
     /// The maximum time for which the leader holds a Fetch while it has no new records.
@@ -37,6 +38,7 @@ impl Consumer {
         Ok(Self {
             stream: BufReader::with_capacity(buffer, stream),
             fetch_bytes,
+            topic: TOPIC,
             next: Offset(0),
             wait_ms: 500,
         })
@@ -54,7 +56,7 @@ impl Consumer {
             ..Default::default()
         };
         let topic = FetchTopic {
-            topic: TOPIC.to_owned(),
+            topic: self.topic.to_owned(),
             partitions: vec![partition],
             ..Default::default()
         };
@@ -82,6 +84,8 @@ impl Consumer {
     /// Reads a Fetch response and checks that its offsets are contiguous. Returns the size of its
     /// records in bytes.
     pub(crate) fn receive(&mut self) -> io::Result<usize> {
+        // Nothing before the error code is needed, so these bytes can stand for the name.
+        self.skip(self.topic.len())?;
         let mut start = [0; RECORDS_AT];
         self.stream.read_exact(&mut start)?;
         let error = i16::from_be_bytes([start[ERROR_AT], start[ERROR_AT + 1]]);

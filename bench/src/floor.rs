@@ -15,10 +15,11 @@ mod client;
 mod disk;
 mod member_blocking;
 mod member_ring;
-mod open_loop;
+pub(crate) mod pipelined;
 mod quorum;
 mod way;
 
+use crate::commit::Plan;
 use crate::latency::Latencies;
 use crate::site::Site;
 use clap::value_parser;
@@ -26,11 +27,12 @@ use quorate_testbed::Process;
 use serde::Serialize;
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, ErrorKind};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use way::{Engine, Way};
+pub(crate) use way::Engine;
+use way::Way;
 
 /// The size of a frame that the client sends and the leader forwards.
 const FRAME_BYTES: usize = 256;
@@ -74,6 +76,8 @@ pub(crate) struct MemberArguments {
     cpu: Option<usize>,
     #[arg(long)]
     dir: PathBuf,
+    #[arg(long, default_value = "127.0.0.1:0")]
+    listen: SocketAddr,
     /// Followers to forward to; with none, the member is a follower itself.
     #[arg(long)]
     follower: Vec<SocketAddr>,
@@ -163,7 +167,7 @@ pub(crate) fn run_member(arguments: &MemberArguments) -> Result<(), Box<dyn Erro
     if let Some(cpu) = arguments.cpu {
         quorate_ring::pin_to_cpu(cpu)?;
     }
-    let sockets = member_blocking::connect(&arguments.follower)?;
+    let sockets = member_blocking::connect(arguments.listen, &arguments.follower)?;
     let served = match arguments.engine {
         Engine::Blocking => member_blocking::serve(sockets, &arguments.dir),
         Engine::Ring => member_ring::serve(sockets, &arguments.dir, arguments.spin),
@@ -204,6 +208,35 @@ fn measure(
     seconds: f64,
     rate: Option<u32>,
 ) -> Result<Latencies, Box<dyn Error>> {
+    let members = start_members(way, dir, site)?;
+    client::measure(
+        members[0].address,
+        way,
+        Duration::from_secs_f64(seconds),
+        rate,
+    )
+}
+
+/// Runs `plan` against unpinned members.
+pub(crate) fn run_plan(
+    engine: Engine,
+    dir: &Path,
+    site: &Site,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    let members = start_members(
+        &Way {
+            engine,
+            ..way::all(1)[0]
+        },
+        dir,
+        site,
+    )?;
+    pipelined::run(TcpStream::connect(members[0].address)?, plan)
+}
+
+/// Starts the three members, and returns the leader first.
+fn start_members(way: &Way, dir: &Path, site: &Site) -> Result<[Member; 3], Box<dyn Error>> {
     let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
     let (first, second) = (follower(1)?, follower(2)?);
     let addresses = [
@@ -211,7 +244,7 @@ fn measure(
         site.peer_address(second.address.port())?,
     ];
     let leader = Member::start(way, way.placement.leader, site.dir(0, dir), &addresses)?;
-    client::measure(leader.address, way, Duration::from_secs_f64(seconds), rate)
+    Ok([leader, first, second])
 }
 
 fn figures(way: &Way, latencies: &Latencies) -> Figures {

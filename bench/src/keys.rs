@@ -118,7 +118,10 @@ fn text(name: &str, p50: f64, rate: f64) -> String {
 }
 
 fn ours(setup: &Setup<'_>, has_conditions: bool) -> Outcome<System> {
-    let quorum = Rc::new(Quorum::start(setup)?);
+    let quorum = Rc::new(Quorum::start(&Setup {
+        is_unpinned: true,
+        ..*setup
+    })?);
     if has_conditions {
         quorum.switch_conditions_on()?;
     }

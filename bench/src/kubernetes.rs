@@ -16,6 +16,7 @@ pub(crate) mod arguments;
 #[cfg(feature = "peers")]
 mod bulk;
 mod check;
+mod cycles;
 pub(crate) mod figures;
 #[cfg(feature = "peers")]
 mod link;

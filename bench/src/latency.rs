@@ -1,7 +1,11 @@
 //! The latency histogram used by all benchmarks.
 
 use hdrhistogram::Histogram;
-use std::time::Duration;
+use hdrhistogram::serialization::V2DeflateSerializer;
+use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
+use std::error::Error;
+use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The upper limit of the histogram. Longer latencies are clamped.
 const LATENCY_MAX: Duration = Duration::from_secs(60);
@@ -29,6 +33,10 @@ impl Latencies {
         self.histogram.saturating_record(nanos);
     }
 
+    pub(crate) fn record_many(&mut self, nanos: u64, count: u64) {
+        self.histogram.saturating_record_n(nanos, count);
+    }
+
     /// Merges all samples of `other` into this histogram.
     pub(crate) fn add(&mut self, other: &Latencies) {
         self.histogram
@@ -54,6 +62,36 @@ impl Latencies {
 
     pub(crate) fn max_us(&self) -> f64 {
         micros(self.histogram.max())
+    }
+}
+
+/// A series of histograms in HdrHistogram's interval log format, with values in nanoseconds.
+pub(crate) struct HistogramLog(Vec<u8>);
+
+impl HistogramLog {
+    pub(crate) fn new() -> Self {
+        Self(b"#[Histogram log format version 1.3]\n".to_vec())
+    }
+
+    /// Adds the latencies of an interval that has just ended. The words of `label` become its tag.
+    pub(crate) fn add(
+        &mut self,
+        label: &str,
+        duration: Duration,
+        latencies: &Latencies,
+    ) -> Result<(), Box<dyn Error>> {
+        let words = label.split(|letter: char| !letter.is_alphanumeric());
+        let tag = Vec::from_iter(words.filter(|word| !word.is_empty())).join("-");
+        let start = UNIX_EPOCH.elapsed()?.saturating_sub(duration);
+        IntervalLogWriterBuilder::new()
+            .begin_log_with(&mut self.0, &mut V2DeflateSerializer::new())?
+            .write_histogram(&latencies.histogram, start, duration, Tag::new(&tag))?;
+        Ok(())
+    }
+
+    pub(crate) fn save(&self, path: &Path) -> Result<(), String> {
+        std::fs::write(path, &self.0)
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 }
 

@@ -20,12 +20,16 @@ mod commit;
 mod compare;
 mod consumer;
 mod costs;
+mod default_quorum;
 mod deployment;
 mod disturbed;
 mod echo;
 mod etcd_api;
 mod failover;
+mod flame;
 mod floor;
+mod help;
+mod hosts;
 mod key_calls;
 mod key_index;
 mod keys;
@@ -33,26 +37,35 @@ mod kubernetes;
 mod latency;
 mod libraries;
 mod log;
+mod loops;
+mod machine;
 mod meter;
+mod names;
 mod open;
 mod output;
+mod pacing;
+mod plot;
 mod processes;
 mod quorum;
 mod reading;
 mod report;
+mod rivals;
 mod rounds;
 mod scale;
 mod secured;
 mod settings;
 mod site;
 mod snapshot;
+mod soak;
 mod stages;
 mod start;
+mod sweep;
+mod table;
 mod timeline;
 mod volumes;
 mod writes;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::error::Error;
 use std::process::ExitCode;
 
@@ -69,6 +82,27 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Measure a scratch quorum on three hosts, and write the results as one HTML page
+    ///
+    /// The command copies `quorate` and itself into a new directory on each host, and removes those
+    /// directories when it ends for any reason. This machine generates the load, so it should be
+    /// close to the hosts. The scratch quorum has no TLS and no logins.
+    Hosts(hosts::Arguments),
+    /// The process that `hosts` starts on each host
+    #[command(hide = true)]
+    HostAgent,
+    /// Draw a flamegraph of a node that runs on this host. This needs perf
+    Flamegraph(flame::Arguments),
+    /// Measure latency, memory and disk use during one long run with retention
+    Soak(soak::Arguments),
+    /// Measure the CPU time that each loop of a voter spends on a commit
+    Loops(loops::Arguments),
+    /// Compare latency by offered load with Aeron Cluster, Kafka, NATS, ZooKeeper and etcd
+    ///
+    /// Run `bench/peers/get` first. Kafka, NATS and both servers of etcd's API need a build with
+    /// `--features peers`. With the default runs, a fast system writes about 10 GB.
+    #[command(args_override_self = true)]
+    Rivals(rivals::Arguments),
     /// Measure the fastest possible commit on this machine: one client, one leader, two followers
     ///
     /// Four processes use loopback TCP without a protocol. The client sends a frame to the leader.
@@ -178,6 +212,8 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
     if !matches!(
         command,
         Command::EchoServer
+            | Command::HostAgent
+            | Command::Hosts(_)
             | Command::FloorMember(_)
             | Command::Kubernetes(_)
             | Command::LibraryNode(_)
@@ -186,6 +222,12 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         output::show_progress();
     }
     match command {
+        Command::Hosts(arguments) => hosts::run(&arguments),
+        Command::Flamegraph(arguments) => flame::run(&arguments),
+        Command::Soak(arguments) => soak::run(&arguments),
+        Command::Loops(arguments) => loops::run(&arguments),
+        Command::Rivals(arguments) => rivals::run(&arguments),
+        Command::HostAgent => hosts::agent::run(),
         Command::Commit(arguments) => commit::run(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),
         Command::Costs(arguments) => costs::run(&arguments),
@@ -218,7 +260,9 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
 }
 
 fn main() -> ExitCode {
-    match run(Arguments::parse().command) {
+    let matches = help::with_groups(Arguments::command()).get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    match run(arguments.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("quorate-bench: {error}");

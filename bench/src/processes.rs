@@ -32,7 +32,6 @@ impl Processes {
     }
 
     /// Starts the next node, and sends all its output to its log.
-    #[cfg(feature = "peers")]
     pub(crate) fn start(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
         let log = self.cluster.messages(self.commands.len() as i32);
         let log = fs::File::options().create(true).append(true).open(log)?;
@@ -76,6 +75,19 @@ impl Processes {
         let nodes = self.cluster.running().into_iter();
         nodes.filter_map(|id| self.cluster.process(id)).collect()
     }
+}
+
+/// Runs `command` and returns its standard output, or an error with its standard error.
+pub(crate) fn output_of(command: &mut Command) -> Result<String, Box<dyn Error>> {
+    let program = command.get_program().display().to_string();
+    let output = command
+        .output()
+        .map_err(|error| format!("cannot start {program}: {error}"))?;
+    if !output.status.success() {
+        let cause = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("{program} failed: {}", cause.trim()).into());
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Waits like [`poll_until`], but leaves at least `pause` between two polls. Use this if a poll

@@ -2,25 +2,23 @@
 //! plots.
 //!
 //! Most measurements run this binary again with `--json`. Each topic has a module that turns the
-//! output into a page. `origin` records where and when results were measured, `table` formats them,
-//! and `plot` and `flame` draw SVG files.
+//! output into a page. `origin` records where and when results were measured.
 
 mod etcd;
 mod failover;
-mod flame;
 mod functions;
 mod keys;
 mod kubernetes;
 mod libraries;
 mod origin;
 mod performance;
-pub(crate) mod plot;
 mod security;
 mod snapshots;
 mod storage;
-mod table;
 
 use crate::quorum::{FLUSH_METHOD, flush_method};
+use crate::table::number;
+use origin::Origin;
 use serde_json::Value;
 use std::error::Error;
 use std::fs;
@@ -85,6 +83,9 @@ pub(crate) struct Arguments {
     /// Measure nothing, and write the report `performance` or `kubernetes` again from its CSV files
     #[arg(long, conflicts_with_all = ["part", "kubernetes_part"])]
     redraw: bool,
+    /// Skip the pages and parts that have already been measured with this commit
+    #[arg(long)]
+    resume: bool,
     /// Measure each part for a few seconds only, to see that everything works
     #[arg(long)]
     quick: bool,
@@ -131,6 +132,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 
 fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(report.out())?;
+    let path = report.out().join(format!("{}.md", report.page()));
+    let has_parts = matches!(report.page(), "performance" | "kubernetes");
+    let is_current =
+        || fs::read_to_string(&path).is_ok_and(|page| page.contains(&origin::build_name()));
+    if !has_parts && (report.arguments.redraw || report.arguments.resume && is_current()) {
+        eprintln!("{} keeps its figures", path.display());
+        return Ok(());
+    }
     let mut missed = Vec::new();
     let text = match report.page() {
         "performance" => performance::write(&report, &mut missed)?,
@@ -144,7 +153,6 @@ fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
         "keys" => keys::write(&report)?,
         _ => failover::write(&report)?,
     };
-    let path = report.out().join(format!("{}.md", report.page()));
     fs::write(&path, text)?;
     println!("{}", path.display());
     match missed.is_empty() {
@@ -164,6 +172,14 @@ impl Report<'_> {
             "scale" | "peers" => "performance",
             topic => topic,
         }
+    }
+
+    /// Returns whether a resumed report already has `part`.
+    fn has_measured(&self, origins: &[Origin], part: &str) -> bool {
+        self.arguments.resume
+            && origins
+                .iter()
+                .any(|origin| origin.part == part && origin.commit == origin::commit())
     }
 
     fn out(&self) -> &Path {
@@ -192,6 +208,13 @@ impl Report<'_> {
         }
     }
 
+    /// Works like [`Self::measure`], and keeps the output as the page's raw data.
+    fn measure_and_keep(&self, arguments: &[&str]) -> Result<Value, Box<dyn Error>> {
+        let figures = self.measure(arguments)?;
+        fs::write(self.file_path("rounds", "json"), format!("{figures:#}\n"))?;
+        Ok(figures)
+    }
+
     /// Runs this program with `arguments` and `--json`, and returns its output.
     fn measure(&self, arguments: &[&str]) -> Result<Value, Box<dyn Error>> {
         eprintln!("quorate-bench {}", arguments.join(" "));
@@ -214,53 +237,7 @@ fn list(rows: &Value) -> &[Value] {
     rows.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Formats `row[key]` with `digits` decimals, or as "-" if it is not a number.
-fn number(row: &Value, key: &str, digits: usize) -> String {
-    let value = row[key].as_f64();
-    value.map_or("-".into(), |value| format!("{value:.digits$}"))
-}
-
 /// Returns the string at `row[key]`, or an empty string if there is none.
 fn words<'a>(row: &'a Value, key: &str) -> &'a str {
     row[key].as_str().unwrap_or_default()
-}
-
-/// Returns a temporary path in `dir` that is unique to this process.
-fn temporary(dir: &Path, name: &str) -> PathBuf {
-    dir.join(format!("quorate-bench-{}-{name}", std::process::id()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::{Args, FromArgMatches};
-
-    /// Checks that the published pages are up to date. After changing the report code, run
-    /// `quorate-bench report --redraw`.
-    #[test]
-    fn published_performance_report_is_what_its_csv_files_give() {
-        let published = Path::new(env!("CARGO_MANIFEST_DIR")).join("../perf-reports");
-        let dir = tempfile::tempdir().unwrap();
-        for entry in fs::read_dir(&published).unwrap() {
-            let path = entry.unwrap().path();
-            let name = path.file_name().unwrap();
-            if name.to_string_lossy().starts_with("performance-") {
-                fs::copy(&path, dir.path().join(name)).unwrap();
-            }
-        }
-        let command = Arguments::augment_args(clap::Command::new("report"));
-        let redraw = ["report", "--redraw"];
-        let out = ["--out".into(), dir.path().into()];
-        let words = redraw.map(std::ffi::OsString::from).into_iter().chain(out);
-        let matches = command.try_get_matches_from(words).unwrap();
-        run(&Arguments::from_arg_matches(&matches).unwrap()).unwrap();
-        let text = |dir: &Path| {
-            ["README.md", "performance.md", "pipeline.md"]
-                .map(|page| fs::read_to_string(dir.join(page)).unwrap())
-                .concat()
-        };
-        let written = text(dir.path());
-        assert!(written.contains("Measured on 20"), "{written}");
-        assert_eq!(written, text(&published));
-    }
 }

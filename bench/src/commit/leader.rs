@@ -1,13 +1,11 @@
-//! Leader discovery with blocking Metadata requests, which runs before a measurement starts.
+//! Leader discovery with blocking Metadata requests.
 
 use super::session::Topic;
-use quorate_client::outbound::Outbound;
+use quorate_client::blocking_client::BlockingClient;
 use quorate_security::ClientSecurity;
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::error::Error;
-use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,7 +13,7 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The delay before the servers are asked for the leader again.
-const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// The maximum time to wait for one response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,11 +29,22 @@ pub(crate) struct Leader {
 
 /// Polls `servers` until one of them reports the leader of `topic`, or a timeout expires.
 pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Error>> {
+    find_with(servers, topic, &ClientSecurity::default())
+}
+
+/// Works like [`find`], with TLS or a login.
+pub(crate) fn find_with(
+    servers: &[String],
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<Leader, Box<dyn Error>> {
     let end = Instant::now() + TIMEOUT;
     loop {
         let mut last_error: Box<dyn Error> = "no server is given".into();
         for server in servers {
-            match ask(server, topic).and_then(|response| leader_of(&response, topic)) {
+            match ask(server, topic, security)
+                .and_then(|response| leader_of(&response, topic, security))
+            {
                 Ok(leader) => return Ok(leader),
                 Err(error) => last_error = format!("{server}: {error}").into(),
             }
@@ -47,10 +56,22 @@ pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Er
     }
 }
 
-fn ask(server: &str, topic: &str) -> Result<MetadataResponse, Box<dyn Error>> {
-    let mut stream = TcpStream::connect(server)?;
-    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-    let mut outbound = Outbound::new("quorate-bench");
+/// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
+pub(super) fn split_address(address: &str) -> Result<(&str, u16), Box<dyn Error>> {
+    let parts = address
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
+    Ok(parts.ok_or_else(|| format!("{address} is no HOST:PORT"))?)
+}
+
+fn ask(
+    server: &str,
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<MetadataResponse, Box<dyn Error>> {
+    let (host, port) = split_address(server)?;
+    let mut client =
+        BlockingClient::connect(host, port, "quorate-bench", RESPONSE_TIMEOUT, security)?;
     let request = MetadataRequest {
         topics: Some(vec![MetadataTopicRequest {
             name: Some(topic.to_owned()),
@@ -58,39 +79,17 @@ fn ask(server: &str, topic: &str) -> Result<MetadataResponse, Box<dyn Error>> {
         }]),
         ..MetadataRequest::default()
     };
-    let request = ApiRequest::from(request);
-    let mut asked = false;
-    loop {
-        if let Some((_, response)) = outbound.next_response()? {
-            return match response {
-                ApiResponse::Metadata(response) => Ok(response),
-                _ => Err("the response belongs to another API".into()),
-            };
-        }
-        if outbound.is_ready() && !asked {
-            outbound.enqueue(&request, 1)?;
-            asked = true;
-        }
-        exchange(&mut stream, &mut outbound)?;
+    match client.ask(&ApiRequest::from(request))? {
+        ApiResponse::Metadata(response) => Ok(response),
+        _ => Err("the response belongs to another API".into()),
     }
 }
 
-/// Writes any pending output to `stream`, then blocks for one read.
-fn exchange(stream: &mut TcpStream, outbound: &mut Outbound) -> Result<(), Box<dyn Error>> {
-    if let Some(output) = outbound.take_output() {
-        stream.write_all(&output)?;
-    }
-    let mut input = [0; 4096];
-    match stream.read(&mut input)? {
-        0 => Err(io::Error::from(ErrorKind::UnexpectedEof).into()),
-        count => {
-            outbound.received(&input[..count]);
-            Ok(())
-        }
-    }
-}
-
-fn leader_of(response: &MetadataResponse, topic: &str) -> Result<Leader, Box<dyn Error>> {
+fn leader_of(
+    response: &MetadataResponse,
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<Leader, Box<dyn Error>> {
     let found = response
         .topics
         .iter()
@@ -105,11 +104,14 @@ fn leader_of(response: &MetadataResponse, topic: &str) -> Result<Leader, Box<dyn
         .find(|broker| broker.node_id == partition.leader_id);
     let leader = leader.ok_or("no leader is known at the moment")?;
     Ok(Leader {
-        address: format!("{}:{}", leader.host, leader.port),
+        address: match leader.host.contains(':') {
+            true => format!("[{}]:{}", leader.host, leader.port),
+            false => format!("{}:{}", leader.host, leader.port),
+        },
         topic: Topic {
             name: topic.to_owned(),
             id: found.topic_id,
         },
-        security: ClientSecurity::default(),
+        security: security.clone(),
     })
 }

@@ -1,9 +1,11 @@
 //! A closed-loop load through `quorate-client`, as an application would send it from one thread.
 
 use super::Plan;
+use super::load::batch_with;
 use crate::key_calls::{self, Outcome, all, block_on};
 use crate::latency::Latencies;
-use quorate_client::{Client, ClientBuilder, ClientOptions, Offset, batch};
+use bytes::Bytes;
+use quorate_client::{Client, ClientBuilder, Offset, batch};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Instant;
@@ -18,21 +20,13 @@ pub(super) enum Call {
 
 /// Runs `plan`. The settings of the quorum are changed only if the benchmark has started it.
 pub(super) fn run(
-    servers: &[String],
-    topic: &str,
+    builder: ClientBuilder,
     call: Call,
     is_own: bool,
     plan: &Plan,
 ) -> Outcome<Latencies> {
-    let options = ClientOptions {
-        topic: topic.to_owned(),
-        ..ClientOptions::default()
-    };
     block_on(async {
-        let mut client = ClientBuilder::new(servers.join(","))
-            .options(options)
-            .connect()
-            .await?;
+        let mut client = builder.connect().await?;
         match call {
             Call::Append => append(&client, plan).await,
             Call::ConditionalPut => {
@@ -54,10 +48,15 @@ async fn append(client: &Client, plan: &Plan) -> Outcome<Latencies> {
     let task = |_| {
         let (client, latencies) = (client.clone(), Rc::clone(&latencies));
         let value = vec![b'v'; plan.record_size];
+        let keyed = plan
+            .key
+            .map(|key| batch_with(Some(key), plan.record_size).map(Bytes::from));
         async move {
+            let keyed = keyed.transpose()?;
             let (mut offsets, mut start) = (Vec::new(), Instant::now());
             while start < end {
-                offsets.push(client.append(batch([&value])).await?);
+                let batch = keyed.clone().unwrap_or_else(|| batch([&value]));
+                offsets.push(client.append(batch).await?);
                 let now = Instant::now();
                 if start >= begin {
                     latencies.borrow_mut().record(now - start);

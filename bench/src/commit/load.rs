@@ -4,19 +4,23 @@
 //! loop, commits are scheduled at a fixed rate, and latency is measured from the scheduled start
 //! even if no client was free then. This avoids coordinated omission: a server that stalls is also
 //! charged for the commits that could not be sent during the stall.
+//!
+//! A load can follow a change of the leader. It then sends its open commits again, and their
+//! latency includes the election.
 
 use super::Plan;
-use super::leader::Leader;
-use super::session::{Committed, Session};
+use super::leader::{Leader, split_address};
+use super::session::{Committed, ResponseError, Session};
 use crate::latency::Latencies;
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord};
+use quorate_raft::ErrorCode;
 use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
 use quorate_security::Channel;
 use rustix::thread::set_current_timer_slack;
 use std::error::Error;
 use std::io;
-use std::net::TcpStream;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -27,6 +31,11 @@ const RECEIVE_BYTES: usize = 64 << 10;
 
 /// The maximum time without any I/O completion before the run fails.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The silence after which a load that follows elections looks for another leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
+
+type FindLeader<'a> = &'a dyn Fn() -> Result<Leader, Box<dyn Error>>;
 
 /// The minimum sleep of an open-loop load. Commits that fall due during the sleep start together,
 /// because at high rates one wake-up per commit would take CPU time from the servers.
@@ -55,7 +64,8 @@ struct Schedule {
     free: Vec<usize>,
 }
 
-struct Load {
+struct Load<'a> {
+    plan: &'a Plan,
     ring: Ring,
     connections: Vec<Connection>,
     /// The start time of each client's outstanding request, or `None` if the client is idle.
@@ -63,8 +73,9 @@ struct Load {
     /// The schedule of an open-loop load, or `None` for a closed loop.
     schedule: Option<Schedule>,
     window: Window,
-    /// All acknowledged commits, including those of the warm-up.
-    commits: Vec<Commit>,
+    /// The callback for each commit of the measurement interval.
+    on_commit: &'a mut dyn FnMut(Commit),
+    last_commit: Instant,
 }
 
 /// The offset and timing of one commit, as observed by the client.
@@ -79,51 +90,79 @@ pub(crate) struct Commit {
 /// Runs `plan` against the leader and returns the latencies of the commits started after the
 /// warm-up.
 pub(crate) fn run(leader: &Leader, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+    Ok(latencies_of(&commits(leader, plan)?))
+}
+
+fn latencies_of(commits: &[Commit]) -> Latencies {
     let mut latencies = Latencies::new();
-    let commits = commits(leader, plan)?;
-    commits
-        .iter()
-        .for_each(|commit| latencies.record(commit.latency));
-    Ok(latencies)
+    for commit in commits {
+        latencies.record(commit.latency);
+    }
+    latencies
+}
+
+/// Works like [`run`], but calls `find` again whenever the leader is lost.
+pub(crate) fn run_through_elections(
+    find: FindLeader<'_>,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    let mut commits = Vec::new();
+    stream(find, plan, &mut |commit| commits.push(commit))?;
+    check_unique_offsets(&mut commits)?;
+    Ok(latencies_of(&commits))
+}
+
+/// Runs `plan` through any elections, and reports each commit that was started after the warm-up.
+pub(crate) fn stream(
+    find: FindLeader<'_>,
+    plan: &Plan,
+    on_commit: &mut dyn FnMut(Commit),
+) -> Result<(), Box<dyn Error>> {
+    let mut leader = find()?;
+    let mut load = Load::new(plan, on_commit)?;
+    let mut reported_at = None;
+    loop {
+        match load.run(&leader, LEADER_TIMEOUT) {
+            Err(error) if is_leader_lost(&*error) && load.last_commit.elapsed() < TIMEOUT => {
+                if reported_at.replace(load.last_commit) != Some(load.last_commit) {
+                    eprintln!("{}: {error}. Looking for the leader again", leader.address);
+                }
+            }
+            outcome => return outcome,
+        }
+        // A new ring drops the completions of the old connections.
+        load.ring = new_ring()?;
+        std::thread::sleep(RECONNECT_PAUSE);
+        leader = find()?;
+    }
+}
+
+fn is_leader_lost(error: &(dyn Error + 'static)) -> bool {
+    const CODES: [ErrorCode; 4] = [
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::LEADER_NOT_AVAILABLE,
+        ErrorCode::NOT_ENOUGH_REPLICAS,
+        ErrorCode::REQUEST_TIMED_OUT,
+    ];
+    match error.downcast_ref() {
+        Some(ResponseError::Refused(code)) => CODES.contains(code),
+        _ => error.is::<io::Error>(),
+    }
+}
+
+fn new_ring() -> Result<Ring, Box<dyn Error>> {
+    Ok(Ring::new(&RingConfig {
+        entries: 64,
+        ..RingConfig::default()
+    })?)
 }
 
 /// Runs `plan` against the leader and returns every commit started after the warm-up, sorted by
 /// offset.
 pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<dyn Error>> {
-    let batch = Bytes::from(batch_with(plan.key, plan.record_size)?);
-    let connect = |_| connect(leader, &batch);
-    let count = plan.clients.min(plan.connections);
-    let connections = (0..count).map(connect).collect::<io::Result<Vec<_>>>()?;
-    // The default timer slack would start scheduled commits up to 50 us late.
-    set_current_timer_slack(NonZeroU64::new(1))?;
-    let now = Instant::now();
-    let start = now + plan.warm_up;
-    let mut load = Load {
-        ring: Ring::new(&RingConfig {
-            entries: 64,
-            ..RingConfig::default()
-        })?,
-        connections,
-        started: vec![None; plan.clients],
-        schedule: plan.rate.map(|rate| Schedule {
-            next: now,
-            interval: Duration::from_secs_f64(1.0 / rate),
-            free: Vec::new(),
-        }),
-        window: Window {
-            start,
-            end: start + plan.duration,
-        },
-        commits: Vec::new(),
-    };
-    load.run(plan.spin)?;
-    let Load {
-        mut commits,
-        window,
-        ..
-    } = load;
+    let mut commits = Vec::new();
+    Load::new(plan, &mut |commit| commits.push(commit))?.run(leader, TIMEOUT)?;
     check_unique_offsets(&mut commits)?;
-    commits.retain(|commit| commit.start >= window.start && commit.start < window.end);
     Ok(commits)
 }
 
@@ -132,7 +171,10 @@ pub(crate) fn batch(record_size: usize) -> Result<Vec<u8>, Box<dyn Error>> {
     batch_with(None, record_size)
 }
 
-fn batch_with(key: Option<&[u8]>, record_size: usize) -> Result<Vec<u8>, Box<dyn Error>> {
+pub(super) fn batch_with(
+    key: Option<&[u8]>,
+    record_size: usize,
+) -> Result<Vec<u8>, Box<dyn Error>> {
     let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
     let value: Vec<u8> = (0..record_size).map(|at| at as u8).collect();
     let mut builder = BatchBuilder::produced();
@@ -143,15 +185,20 @@ fn batch_with(key: Option<&[u8]>, record_size: usize) -> Result<Vec<u8>, Box<dyn
     Ok(builder.build())
 }
 
-fn connect(leader: &Leader, batch: &Bytes) -> io::Result<Connection> {
-    let stream = TcpStream::connect(&leader.address)?;
+fn connect(leader: &Leader, batch: &Bytes) -> Result<Connection, Box<dyn Error>> {
+    let (host, port) = split_address(&leader.address)?;
+    let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in (host, port).to_socket_addrs()? {
+        stream =
+            stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, LEADER_TIMEOUT));
+    }
+    let stream = stream?;
     stream.set_nodelay(true)?;
-    let session = Session::new(&leader.topic, batch.clone());
-    let host = leader.address.split(':').next().unwrap_or_default();
+    let session = Session::new(&leader.topic, batch.clone()).with_login(&leader.security);
     let channel = leader.security.channel(host);
     Ok(Connection {
         socket: Arc::new(stream.into()),
-        channel: channel.map_err(io::Error::other)?,
+        channel: channel?,
         session,
         sending: false,
         sent: 0,
@@ -168,8 +215,49 @@ fn check_unique_offsets(commits: &mut [Commit]) -> Result<(), Box<dyn Error>> {
     }
 }
 
-impl Load {
-    fn run(&mut self, spin: Duration) -> Result<(), Box<dyn Error>> {
+impl<'a> Load<'a> {
+    fn new(plan: &'a Plan, on_commit: &'a mut dyn FnMut(Commit)) -> Result<Self, Box<dyn Error>> {
+        // The default timer slack would start scheduled commits up to 50 us late.
+        set_current_timer_slack(NonZeroU64::new(1))?;
+        let ring = new_ring()?;
+        let now = Instant::now();
+        let start = now + plan.warm_up;
+        Ok(Load {
+            plan,
+            ring,
+            connections: Vec::new(),
+            started: vec![None; plan.clients],
+            schedule: plan.rate.map(|_| Schedule {
+                next: now,
+                interval: plan.interval(),
+                free: Vec::new(),
+            }),
+            window: Window {
+                start,
+                end: start + plan.duration,
+            },
+            on_commit,
+            last_commit: now,
+        })
+    }
+
+    /// Connects to `leader`, and runs the rest of the plan unless it is silent for `silence_max`.
+    fn run(&mut self, leader: &Leader, silence_max: Duration) -> Result<(), Box<dyn Error>> {
+        let Plan {
+            key,
+            record_size,
+            clients,
+            connections,
+            spin,
+            ..
+        } = *self.plan;
+        let batch = Bytes::from(batch_with(key, record_size)?);
+        let connections = (0..clients.min(connections)).map(|_| connect(leader, &batch));
+        self.connections = connections.collect::<Result<_, _>>()?;
+        // Each client becomes free again when its new connection is ready.
+        if let Some(schedule) = &mut self.schedule {
+            schedule.free.clear();
+        }
         for index in 0..self.connections.len() {
             self.receive(index, Vec::with_capacity(RECEIVE_BYTES));
             self.send(index);
@@ -177,7 +265,7 @@ impl Load {
         let mut done = Vec::new();
         let mut last_sign = Instant::now();
         while !self.is_over() {
-            let timeout = Some(self.begin_due()?);
+            let timeout = Some(self.begin_due()?.min(silence_max));
             let wait = match spin.is_zero() {
                 true => Wait::Until { timeout },
                 false => Wait::Spin {
@@ -189,8 +277,8 @@ impl Load {
             let now = Instant::now();
             if !done.is_empty() {
                 last_sign = now;
-            } else if now - last_sign >= TIMEOUT {
-                return Err(format!("no response for {TIMEOUT:?}").into());
+            } else if now - last_sign >= silence_max + self.plan.interval() {
+                return Err(io::Error::other(format!("no response for {silence_max:?}")).into());
             }
             for completion in done.drain(..) {
                 self.on_completion(completion, now)?;
@@ -253,7 +341,7 @@ impl Load {
         match done.kind {
             CompletionKind::Received { mut buf, result } => {
                 if result? == 0 {
-                    return Err("the server closed the connection".into());
+                    return Err(io::Error::other("the server closed the connection").into());
                 }
                 self.on_bytes(index, &buf, now)?;
                 buf.clear();
@@ -288,7 +376,14 @@ impl Load {
         if !was_ready && self.connections[index].session.is_ready() {
             let first_of_each = index..self.started.len();
             for client in first_of_each.step_by(self.connections.len()) {
-                self.on_client_idle(client, now)?;
+                match self.started[client] {
+                    Some(start) => self.produce(client, start)?,
+                    None => self.on_client_idle(client, now)?,
+                }
+            }
+            // Neighbouring clients have different connections, so concurrent commits spread out.
+            if let Some(schedule) = &mut self.schedule {
+                schedule.free.sort_unstable();
             }
         }
         Ok(())
@@ -297,11 +392,14 @@ impl Load {
     fn on_committed(&mut self, done: Committed, now: Instant) -> Result<(), Box<dyn Error>> {
         let start = self.started.get_mut(done.client).and_then(Option::take);
         let start = start.ok_or("a response for a client without a pending request")?;
-        self.commits.push(Commit {
-            base_offset: done.base_offset,
-            start,
-            latency: now - start,
-        });
+        self.last_commit = now;
+        if (self.window.start..self.window.end).contains(&start) {
+            (self.on_commit)(Commit {
+                base_offset: done.base_offset,
+                start,
+                latency: now - start,
+            });
+        }
         self.on_client_idle(done.client, now)
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_client::outbound::Outbound;
 use quorate_raft::ErrorCode;
-use quorate_security::Speaker;
+use quorate_security::{ClientSecurity, Speaker};
 use quorate_wire::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceTopic,
 };
@@ -76,6 +76,14 @@ impl Session {
             outbound,
             request: request.into(),
             last_offset: -1,
+        }
+    }
+
+    /// Makes the session log in first, if `security` has a login.
+    pub(crate) fn with_login(self, security: &ClientSecurity) -> Session {
+        Session {
+            outbound: self.outbound.with_login(security.login()),
+            ..self
         }
     }
 

@@ -130,6 +130,29 @@ fn refused_produce_ends_the_run() {
 }
 
 #[test]
+fn every_due_commit_is_counted_once_across_a_leader_change() {
+    let old: Answer = |n| match n {
+        0..50 => (ErrorCode::NONE, Offset(n)),
+        _ => (ErrorCode::NOT_LEADER_OR_FOLLOWER, Offset(-1)),
+    };
+    let next = std::cell::Cell::new(old);
+    let find = || {
+        Ok(start_server(
+            next.replace(|n| (ErrorCode::NONE, Offset(100 + n))),
+        ))
+    };
+    let plan = Plan {
+        rate: Some(1000.0),
+        warm_up: Duration::ZERO,
+        ..plan(4)
+    };
+    assert_eq!(
+        load::run_through_elections(&find, &plan).unwrap().count(),
+        200
+    );
+}
+
+#[test]
 fn offset_that_falls_ends_the_run() {
     // With more clients, this could be the first offset of its connection.
     let leader = start_server(|n| (ErrorCode::NONE, Offset(if n == 5 { 3 } else { n })));

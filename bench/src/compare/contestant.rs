@@ -64,30 +64,32 @@ pub(super) struct Systems {
 }
 
 impl Systems {
-    /// Starts two Quorate quorums: one pinned to CPUs as in `quorate dev`, and one unpinned.
+    /// Starts an unpinned quorum, and by default also one that is pinned as in `quorate dev`.
     pub(super) fn start(arguments: &Arguments) -> Result<Systems, Box<dyn Error>> {
         let setup = Setup::new(arguments.quorate.as_deref(), &arguments.dir);
-        let quorum = Quorum::start(&setup)?;
-        let unpinned = Quorum::start(&Setup {
-            is_unpinned: true,
-            ..setup
-        })?;
-        let ours = |quorum: &Quorum, name, is_brief| {
+        let wanted: &[_] = match arguments.unpinned {
+            true => &[("quorate", true)],
+            false => &[("quorate", false), ("quorate, not pinned", true)],
+        };
+        let (mut contestants, mut quorums) = (Vec::new(), Vec::new());
+        for &(name, is_unpinned) in wanted {
+            let quorum = Quorum::start(&Setup {
+                is_unpinned,
+                ..setup
+            })?;
             quorum.wait_until_quiet()?;
-            Ok::<_, Box<dyn Error>>(Contestant {
+            contestants.push(Contestant {
                 name,
                 processes: quorum.processes().into_iter().map(|(_, id)| id).collect(),
                 run: ring_client(quorum.servers(), TOPIC),
-                is_brief,
-            })
-        };
+                is_brief: !quorums.is_empty(),
+            });
+            quorums.push(quorum);
+        }
         Ok(Systems {
-            contestants: vec![
-                ours(&quorum, "quorate", false)?,
-                ours(&unpinned, "quorate, not pinned", true)?,
-            ],
-            servers: quorum.servers(),
-            others: vec![("quorate", Box::new((quorum, unpinned)))],
+            contestants,
+            servers: quorums[0].servers(),
+            others: vec![("quorate", Box::new(quorums))],
         })
     }
 

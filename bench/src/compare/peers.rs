@@ -4,14 +4,14 @@
 //! `etcd`, `nats`, `kafka` and `kafka_raft` start the nodes. `grpc` and `librdkafka` are clients.
 //! `etcd_keys` and `nats_keys` implement key-value operations.
 
-mod etcd;
+pub(crate) mod etcd;
 mod etcd_api;
 mod etcd_keys;
 pub(crate) mod grpc;
-mod kafka;
+pub(crate) mod kafka;
 mod kafka_raft;
-mod librdkafka;
-mod nats;
+pub(crate) mod librdkafka;
+pub(crate) mod nats;
 mod nats_keys;
 pub(crate) mod on_volumes;
 

@@ -35,11 +35,11 @@ pub(crate) struct Commit {
 }
 
 /// A change of leader, as observed by the clients.
-pub(super) struct Change {
+pub(crate) struct Change {
     /// The time of the new leader's first commit.
-    pub(super) at: Instant,
+    pub(crate) at: Instant,
     /// The time of the old leader's last commit, or the start of the observation if it made none.
-    pub(super) last_before: Instant,
+    pub(crate) last_before: Instant,
 }
 
 /// A handle to the client threads, which stop when it is dropped.
@@ -75,7 +75,7 @@ impl Writers {
     }
 
     /// Blocks until `voter` acknowledges a new commit.
-    pub(super) fn wait_for_commit_of(&mut self, voter: i32) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn wait_for_commit_of(&mut self, voter: i32) -> Result<(), Box<dyn Error>> {
         let now = Instant::now();
         self.next_commit(|commit| commit.voter == voter && commit.at > now)?;
         Ok(())
@@ -83,7 +83,7 @@ impl Writers {
 
     /// Waits for the first commit after `start` that is acknowledged by a voter other than
     /// `leader`.
-    pub(super) fn next_change_from(
+    pub(crate) fn next_change_from(
         &mut self,
         leader: i32,
         start: Instant,

@@ -1,8 +1,10 @@
 //! The client of the `floor` benchmark, which sends one frame at a time and times each response.
 
 use super::way::Way;
-use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP, open_loop};
+use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP, pipelined};
+use crate::commit::Plan;
 use crate::latency::Latencies;
+use crate::sweep::OPEN_LOOP_CLIENTS;
 use std::error::Error;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -36,7 +38,13 @@ fn commit_for(
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     if let Some(rate) = rate {
-        return open_loop::commit_at_rate(&mut stream, rate, duration);
+        let plan = Plan {
+            clients: OPEN_LOOP_CLIENTS,
+            rate: Some(rate.into()),
+            warm_up: WARM_UP,
+            ..Plan::one_client(duration.as_secs_f64())
+        };
+        return pipelined::run(stream, &plan).map_err(|error| io::Error::other(error.to_string()));
     }
     stream.set_nonblocking(way.spin)?;
     let mut latencies = Latencies::new();

@@ -9,10 +9,11 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
 /// The number of bytes that each member writes per commit.
-const BLOCK_BYTES: usize = 4096;
+pub(super) const BLOCK_BYTES: usize = 4096;
 
 /// The size of the file in blocks. Writes wrap around at the end.
 const BLOCKS: u64 = 4096;
+pub(super) const FILE_BYTES: u64 = BLOCKS * BLOCK_BYTES as u64;
 
 /// Opens an unnamed file in `dir` for direct I/O, filled with zeros and flushed.
 pub(crate) fn prepare(dir: &Path) -> Result<File, Box<dyn Error>> {
@@ -31,7 +32,7 @@ fn fill(dir: &Path) -> io::Result<File> {
     let file = options.open(&path)?;
     std::fs::remove_file(&path)?;
     let zeros = AlignedBuf::zeroed(1 << 20);
-    for position in (0..BLOCKS * BLOCK_BYTES as u64).step_by(zeros.len()) {
+    for position in (0..FILE_BYTES).step_by(zeros.len()) {
         file.write_all_at(&zeros, position)?;
     }
     file.sync_all()?;

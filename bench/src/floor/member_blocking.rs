@@ -29,8 +29,8 @@ impl Sockets {
     }
 }
 
-/// Connects to the followers and binds a listener on a free port.
-pub(crate) fn connect(followers: &[SocketAddr]) -> io::Result<Sockets> {
+/// Connects to the followers and binds a listener.
+pub(crate) fn connect(listen: SocketAddr, followers: &[SocketAddr]) -> io::Result<Sockets> {
     let connect = |address| -> io::Result<TcpStream> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
@@ -38,7 +38,7 @@ pub(crate) fn connect(followers: &[SocketAddr]) -> io::Result<Sockets> {
     };
     let followers = followers.iter().map(connect).collect::<io::Result<_>>()?;
     Ok(Sockets {
-        listener: TcpListener::bind("127.0.0.1:0")?,
+        listener: TcpListener::bind(listen)?,
         followers,
     })
 }

@@ -4,7 +4,7 @@
 use super::member_blocking::Sockets;
 use super::quorum::Quorum;
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
-use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
+use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
 use std::error::Error;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -15,13 +15,26 @@ use std::time::Duration;
 /// The time to busy-poll before sleeping. Spinning for longer than a flush would only waste CPU.
 const SPIN: Duration = Duration::from_micros(50);
 
-/// The peer index of the upstream connection. Followers start at 1, and receives use the index as
+/// The peer index of the upstream connection. Followers start at 1, and sockets use the index as
 /// their completion tag.
 const UPSTREAM: usize = 0;
-const SENT: u64 = 1000;
 const DISK: u64 = 1001;
+const RECEIVE_BYTES: usize = 256 << 10;
+const WRITE_BYTES_MAX: usize = 1 << 20;
+
+/// The bytes for one peer. Only one send is in flight, so that they stay in order.
+#[derive(Clone, Default)]
+struct Outbox {
+    queued: Vec<u8>,
+    /// The number of bytes of the buffer in flight that have been sent, if there is such a buffer.
+    sent: Option<usize>,
+}
 
 struct Member {
+    outboxes: Vec<Outbox>,
+    /// The buffer for writes, unless a write is in flight.
+    blocks: Option<AlignedBuf>,
+    position: u64,
     ring: Ring,
     peers: Vec<Arc<OwnedFd>>,
     file: Arc<OwnedFd>,
@@ -50,6 +63,9 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Result<(), Box<
     let quorum = Quorum::new(peers.len());
     let (received, in_disk, answered, upstream_closed) = (0, None, 0, false);
     let mut member = Member {
+        outboxes: vec![Outbox::default(); peers.len()],
+        blocks: Some(AlignedBuf::zeroed(WRITE_BYTES_MAX)),
+        position: 0,
         ring,
         peers,
         file,
@@ -65,7 +81,7 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Result<(), Box<
 impl Member {
     fn run(&mut self, spin: bool) -> Result<(), Box<dyn Error>> {
         for peer in 0..self.peers.len() {
-            self.receive(peer, Vec::with_capacity(16 * FRAME_BYTES));
+            self.receive(peer, Vec::with_capacity(RECEIVE_BYTES));
         }
         let wait = match spin {
             true => Wait::Spin {
@@ -90,8 +106,30 @@ impl Member {
         self.ring.recv(&self.peers[peer], buf, peer as u64);
     }
 
-    fn send(&mut self, peer: usize, bytes: Vec<u8>) {
-        self.ring.send(&self.peers[peer], bytes, 0, SENT);
+    fn send(&mut self, peer: usize, bytes: &[u8]) {
+        let outbox = &mut self.outboxes[peer];
+        outbox.queued.extend_from_slice(bytes);
+        if outbox.sent.is_none() && !outbox.queued.is_empty() {
+            outbox.sent = Some(0);
+            self.ring.send(
+                &self.peers[peer],
+                std::mem::take(&mut outbox.queued),
+                0,
+                peer as u64,
+            );
+        }
+    }
+
+    fn on_sent(&mut self, peer: usize, buf: Vec<u8>, count: usize) {
+        let outbox = &mut self.outboxes[peer];
+        outbox.sent = outbox
+            .sent
+            .map(|sent| sent + count)
+            .filter(|sent| *sent < buf.len());
+        match outbox.sent {
+            Some(sent) => self.ring.send(&self.peers[peer], buf, sent, peer as u64),
+            None => self.send(peer, &[]),
+        }
     }
 
     fn on_completion(&mut self, completion: Completion) -> io::Result<()> {
@@ -103,8 +141,13 @@ impl Member {
                     self.on_bytes(completion.user as usize, buf);
                 }
             }
-            CompletionKind::Sent { result, .. } => drop(result?),
-            CompletionKind::Wrote { buf, result } => assert_eq!(result?, buf.len()),
+            CompletionKind::Sent { buf, result } => {
+                self.on_sent(completion.user as usize, buf, result?)
+            }
+            CompletionKind::Wrote { buf, result } => {
+                assert_eq!(result?, buf.len());
+                self.blocks = Some(buf);
+            }
             CompletionKind::Flushed(result) => {
                 result?;
                 let number = self.in_disk.take().expect("one write at a time");
@@ -122,11 +165,11 @@ impl Member {
             RESPONSE_BYTES
         };
         let whole = buf.len() / size * size;
-        for message in buf[..whole].chunks_exact(size) {
+        if let Some(message) = buf[..whole].chunks_exact(size).last() {
             let number = u64::from_le_bytes(message[..8].try_into().expect("8 bytes"));
             if peer == UPSTREAM {
                 self.received = number;
-                (1..self.peers.len()).for_each(|follower| self.send(follower, message.to_vec()));
+                (1..self.peers.len()).for_each(|follower| self.send(follower, &buf[..whole]));
             } else {
                 self.quorum.on_flushed(peer, number);
             }
@@ -135,14 +178,21 @@ impl Member {
         self.receive(peer, buf);
     }
 
-    /// Writes and flushes the newest frame, unless a write is in flight. Frames that arrive in the
-    /// meantime share the next write.
+    /// Writes and flushes as many bytes as have arrived, unless a write is in flight. Frames that
+    /// arrive in the meantime share the next write.
     fn write_received(&mut self) {
-        if self.in_disk.is_none() && self.received > self.quorum.flushed_by(0) {
-            let number = self.received;
-            let position = disk::position(number);
-            self.ring
-                .write(&self.file, position, disk::block(number), DISK, true);
+        let flushed = self.quorum.flushed_by(0);
+        if self.in_disk.is_none()
+            && self.received > flushed
+            && let Some(mut blocks) = self.blocks.take()
+        {
+            let bytes = ((self.received - flushed) as usize * FRAME_BYTES).min(WRITE_BYTES_MAX);
+            let number = flushed + (bytes / FRAME_BYTES) as u64;
+            blocks.set_len(bytes.next_multiple_of(disk::BLOCK_BYTES));
+            blocks.fill(number as u8 | 1);
+            let position = self.position % (disk::FILE_BYTES - WRITE_BYTES_MAX as u64);
+            self.position += blocks.len() as u64;
+            self.ring.write(&self.file, position, blocks, DISK, true);
             self.ring.fdatasync(&self.file, DISK);
             self.in_disk = Some(number);
         }
@@ -152,7 +202,7 @@ impl Member {
         let committed = self.quorum.committed();
         if committed > self.answered {
             self.answered = committed;
-            self.send(UPSTREAM, committed.to_le_bytes().to_vec());
+            self.send(UPSTREAM, &committed.to_le_bytes());
         }
     }
 }

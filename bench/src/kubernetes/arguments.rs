@@ -53,6 +53,10 @@ pub(crate) struct Arguments {
     /// Least duration of each phase. Compact runs in every second phase
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u16).range(1..))]
     pub(crate) phase_seconds: u16,
+    /// Replace the phases with a steady load of this duration and five Compacts. The run goes on
+    /// for up to twice as long again, until it has seen a whole snapshot cycle of its own members
+    #[arg(long, value_parser = value_parser!(u16).range(1..), conflicts_with = "phase_seconds")]
+    pub(crate) hold_seconds: Option<u16>,
     /// Fail after this time, and print the figures so far
     #[arg(long, default_value_t = 3600)]
     pub(crate) limit_seconds: u32,

@@ -8,6 +8,8 @@ pub(crate) const GOAL_MS: f64 = 100.0;
 /// The p99 scheduling delay at which the load generator counts as falling behind.
 pub(crate) const LATE_MS: f64 = 20.0;
 
+pub(crate) const DISK_RATIO: &str = "disk bytes for each written byte";
+
 /// The results of one run. A field is `None` if the run ended before it was measured.
 ///
 /// Write, read and watch latencies cover the time before the leader is killed. Fields with `all` in
@@ -56,6 +58,10 @@ pub(crate) struct Figures {
     /// The p99 delay between the scheduled and the actual start of a call.
     pub(crate) late_p99_ms: Option<f64>,
     pub(crate) generator_cpu_percent: Option<f64>,
+    /// The duration of the load, including the warm-up.
+    pub(crate) seconds: Option<f64>,
+    /// The number of whole snapshot cycles that `disk_ratio` covers, with `--hold-seconds`.
+    pub(crate) snapshot_cycles: Option<usize>,
     pub(crate) failure: Option<String>,
 }
 
@@ -129,7 +135,7 @@ impl Figures {
                 "peak memory of a member / without files: MiB",
                 all(&[self.memory_mib, self.anonymous_mib]),
             ),
-            ("disk bytes for each written byte", shown(self.disk_ratio)),
+            (DISK_RATIO, shown(self.disk_ratio)),
             (
                 "generator: p99 ms late / % of a CPU",
                 all(&[self.late_p99_ms, self.generator_cpu_percent]),

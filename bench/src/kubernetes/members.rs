@@ -13,6 +13,7 @@ use quorate_etcd::api::messages::{Done, Empty, MemberListResponse, RangeRequest}
 use quorate_etcd::tls::Files;
 use rustix::process::Signal;
 use std::cell::{Cell, RefCell};
+use std::ffi::OsString;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -234,6 +235,27 @@ impl Members {
         };
         let disks = self.site.volumes.len().clamp(1, members);
         Some((0..disks).map(of_disk).sum::<Option<f64>>()? / members as f64)
+    }
+
+    /// Returns the file name of the first member's newest snapshot, which is empty if it has none.
+    pub(super) fn newest_snapshot(&self) -> OsString {
+        let (dir, extension) = match self.system {
+            System::QuorateEtcd => ("member/wal/__cluster_metadata-0", "checkpoint"),
+            System::Etcd => ("member/snap", "snap"),
+        };
+        let entries = self
+            .data_dir(self.running()[0])
+            .join(dir)
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten();
+        let snapshots =
+            entries.filter(|entry| entry.path().extension() == Some(extension.as_ref()));
+        snapshots
+            .map(|entry| entry.file_name())
+            .max()
+            .unwrap_or_default()
     }
 
     /// Returns the largest resident and anonymous memory sizes among the members, in MiB.

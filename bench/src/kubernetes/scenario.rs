@@ -2,6 +2,7 @@
 //! goal.
 
 use super::arguments::Arguments;
+use super::cycles::{Counts, Cycles};
 use super::figures::{Figures, GOAL_MS, shown};
 use super::link::{Endpoints, Link, greet};
 use super::members::Members;
@@ -36,6 +37,7 @@ const WAITING_MAX: u64 = 100_000;
 /// The number of attempts per cluster size in a search, because a single stall can fail a short
 /// run.
 const TRIES: usize = 2;
+const COMPACTS_PER_HOLD: u32 = 5;
 
 /// The minimum storage quota given to the members. It is the largest quota that etcd recommends.
 const QUOTA_BYTES_MIN: f64 = (8_u64 << 30) as f64;
@@ -55,6 +57,9 @@ pub(super) fn measure(arguments: &Arguments) -> Outcome<Vec<Figures>> {
     if !arguments.nodes.is_sorted_by(|one, next| one < next) {
         return Err("the numbers of --nodes must rise, because the store only grows".into());
     }
+    if arguments.hold_seconds.is_some() && arguments.nodes.len() > 1 {
+        return Err("--hold-seconds needs a single number in --nodes".into());
+    }
     if !arguments.given.prefix.ends_with('/') {
         return Err("--prefix must end with a slash, as /registry/ does".into());
     }
@@ -65,6 +70,7 @@ pub(super) fn measure(arguments: &Arguments) -> Outcome<Vec<Figures>> {
     };
     let loads = Vec::from_iter(arguments.nodes.iter().map(load));
     let history = f64::from(arguments.phase_seconds) * (8 + TRIES * loads.len()) as f64;
+    let history = arguments.hold_seconds.map_or(history, f64::from);
     let needed = loads[loads.len() - 1].quota_bytes(history);
     let given = &arguments.given;
     let quota = (2.0 * needed).max(QUOTA_BYTES_MIN) as u64;
@@ -168,7 +174,10 @@ impl Scenario<'_> {
         say(&format!(
             "The load is a model with shortened intervals: Compact runs about every {} s, and in \
              Kubernetes every 300 s.",
-            2 * seconds
+            self.arguments
+                .hold_seconds
+                .map_or(2 * seconds, |held| u32::from(held)
+                    .div_ceil(COMPACTS_PER_HOLD))
         ));
         if self.members.is_none() {
             say("The run compacts the history of ALL keys in this store. It deletes only its own.");
@@ -261,14 +270,16 @@ impl Scenario<'_> {
         let (cpu_before, _watches) = (cpu(), watches::start(traffic));
         let mut sender = spawn_local(Rc::clone(traffic).send());
         let phases = async {
-            match self.is_search() {
-                true => self.steady(traffic).await,
-                false => self.phases(traffic, figures).await?,
+            match self.arguments.hold_seconds {
+                Some(seconds) => self.hold(traffic, seconds, figures).await?,
+                None if self.is_search() => self.steady(traffic).await,
+                None => self.phases(traffic, figures).await?,
             }
             Ok(())
         };
         let ran = self.bounded(Some(traffic), phases).await;
         let end = traffic.now();
+        figures.seconds = Some(end.as_secs_f64().round());
         traffic.is_stopped.set(true);
         let percent = 100.0 * (cpu() - cpu_before) / end.as_secs_f64();
         figures.generator_cpu_percent = Some(percent.round());
@@ -298,6 +309,45 @@ impl Scenario<'_> {
         {
             traffic.wait_until(end.min(traffic.now() + TICK)).await;
         }
+    }
+
+    /// Keeps the load up with Compacts, and fails as soon as the p99 can no longer meet the goal.
+    async fn hold(&self, traffic: &Traffic, seconds: u16, figures: &mut Figures) -> Outcome<()> {
+        let length = Duration::from_secs(seconds.into());
+        let period = length / COMPACTS_PER_HOLD;
+        let (link, mut cycles) = (Link::new(&self.endpoints, 0), Cycles::default());
+        self.phase.set("steady");
+        traffic.record.borrow_mut().phases.push((WARM_UP, "steady"));
+        traffic.wait_until(WARM_UP).await;
+        let mut mark = self.revision(&link).await?;
+        let mut end = WARM_UP + length;
+        while traffic.now() < end {
+            let planned_writes =
+                traffic.load.writes_per_s() * length.max(traffic.now()).as_secs_f64();
+            if traffic.slow.get() as f64 > 0.01 * planned_writes {
+                return Err(format!("over 1 % of the writes took more than {GOAL_MS} ms").into());
+            }
+            if traffic.now() >= WARM_UP + period / 2 + period * figures.compacts {
+                traffic
+                    .record
+                    .borrow_mut()
+                    .phases
+                    .push((traffic.now(), "Compact"));
+                mark = self.compact(traffic, &link, mark).await?;
+                figures.compacts += 1;
+            }
+            if let Some(members) = &self.members
+                && let Some(disk) = members.disk_bytes()
+            {
+                let written = traffic.record.borrow().written_bytes as f64;
+                cycles.sample(members.newest_snapshot(), Counts { disk, written });
+                (figures.snapshot_cycles, figures.disk_ratio) =
+                    (Some(cycles.count()), cycles.ratio());
+                end = WARM_UP + length * if cycles.count() == 0 { 3 } else { 1 };
+            }
+            sleep(TICK).await;
+        }
+        Ok(())
     }
 
     fn phase_length(&self) -> Duration {

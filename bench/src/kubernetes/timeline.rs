@@ -3,7 +3,8 @@
 use super::figures::Figures;
 use super::record::{Record, Span, spread};
 use crate::key_calls::Outcome;
-use crate::report::plot::{self, Labels, Series};
+use crate::plot::{self, Labels, Series};
+use crate::table::write_rows;
 use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
@@ -59,13 +60,6 @@ fn seconds(record: &Record) -> Vec<Second> {
     (0..count).map(row).collect()
 }
 
-pub(crate) fn write_csv(path: &Path, rows: &[impl Serialize]) -> Outcome<()> {
-    let named = |error| format!("cannot write {}: {error}", path.display());
-    let mut file = csv::Writer::from_path(path).map_err(named)?;
-    rows.iter().try_for_each(|row| file.serialize(row))?;
-    Ok(file.flush()?)
-}
-
 fn line<T>(name: &str, rows: &[T], point: impl Fn(&T) -> (f64, Option<f64>)) -> Series {
     let points = rows.iter().map(point).filter_map(|(x, y)| Some((x, y?)));
     (name.to_owned(), points.collect())
@@ -73,7 +67,7 @@ fn line<T>(name: &str, rows: &[T], point: impl Fn(&T) -> (f64, Option<f64>)) -> 
 
 pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcome<()> {
     let rows = seconds(record);
-    write_csv(Path::new(&format!("{out}.csv")), &rows)?;
+    write_rows(Path::new(&format!("{out}.csv")), &rows)?;
     let line = |name, y: fn(&Second) -> Option<f64>| {
         line(name, &rows, |row| (row.second as f64 + 0.5, y(row)))
     };
@@ -85,7 +79,10 @@ pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcom
         line("delay of the generator: max", |row| row.late_max_ms),
     ];
     let words = Labels {
-        caption: &format!("{}, {} nodes", figures.system, figures.nodes),
+        caption: &format!(
+            "Latency of {} over time, with {} nodes",
+            figures.system, figures.nodes
+        ),
         x: "planned time, s",
         y: "ms",
     };
@@ -95,7 +92,7 @@ pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcom
 }
 
 pub(super) fn write_search(out: &str, steps: &[Figures]) -> Outcome<()> {
-    write_csv(Path::new(&format!("{out}.csv")), steps)?;
+    write_rows(Path::new(&format!("{out}.csv")), steps)?;
     let line = |name, y: fn(&Figures) -> Option<f64>| {
         line(name, steps, |step| (step.nodes.into(), y(step)))
     };
@@ -105,7 +102,10 @@ pub(super) fn write_search(out: &str, steps: &[Figures]) -> Outcome<()> {
         line("delay of the generator", |step| step.late_p99_ms),
     ];
     let words = Labels {
-        caption: steps.first().map_or("", |step| &step.system),
+        caption: &format!(
+            "Latency of {} by cluster size",
+            steps.first().map_or("", |step| &step.system)
+        ),
         x: "nodes",
         y: "p99, ms",
     };

@@ -1,8 +1,9 @@
 //! Generates the benchmark report that compares `quorate-etcd` with etcd.
 
+use super::Report;
 use super::origin::{Origin, command, versions};
-use super::{Report, table};
 use crate::etcd_api::SYSTEMS;
+use crate::table;
 use std::error::Error;
 
 const INTRODUCTION: &str = "\
@@ -27,7 +28,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let (rounds, ms) = (report.either("5", "1"), report.either("600", "200"));
     let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
     let keys = report.either("100000,1000000", "10000");
-    let figures = report.measure(&[
+    let figures = report.measure_and_keep(&[
         "etcd", "--rounds", rounds, "--millis", ms, "--keys", keys, &peers,
     ])?;
     let others = versions(&report.arguments.peers_dir)
@@ -41,7 +42,8 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     Ok(format!(
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\n\
          Run `bench/peers/get` and `cargo build --release -p quorate-etcd` first.\n\n{}\n\
-         The systems take turns, in {rounds} rounds with blocks of {ms} ms.\n\n{METHOD}",
+         The systems take turns, in [{rounds} rounds](etcd-rounds.json) with \
+         blocks of {ms} ms.\n\n{METHOD}",
         table::compared(&serde_json::from_value(figures)?, &SYSTEMS),
         command(&format!(
             "--features peers -- report etcd --date {}",

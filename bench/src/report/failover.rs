@@ -1,7 +1,8 @@
 //! The failover report: how long clients wait for the next leader.
 
 use super::origin::{Origin, command};
-use super::{Report, list, table, words};
+use super::{Report, list, words};
+use crate::table;
 use serde_json::Value;
 use std::error::Error;
 

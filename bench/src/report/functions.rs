@@ -1,6 +1,7 @@
 //! The report on single functions: the micro-benchmarks as a table.
 
-use super::{Report, origin::Origin, table};
+use super::{Report, origin::Origin};
+use crate::table;
 use serde_json::Value;
 use std::error::Error;
 use std::fs;

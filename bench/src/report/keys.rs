@@ -1,10 +1,11 @@
 //! The report on conditional puts and reads by key.
 
 use super::origin::{Origin, command, versions};
-use super::table::median_and_range;
-use super::{Report, list, number, table, words};
+use super::{Report, list, number, words};
 use crate::keys::{CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE};
 use crate::quorum::flush_method;
+use crate::table;
+use crate::table::median_and_range;
 use serde_json::Value;
 use std::error::Error;
 
@@ -20,8 +21,7 @@ A figure is the median of the rounds, with the lowest and the highest one. A rat
 the ratios within each round. The calls take turns, and each round starts one call later.
 
 - Each system has three replicas that fsync their writes. NATS has `sync_interval: always`. All
-  replicas and the client share the CPUs and the disk. Quorate's voters are pinned as `quorate dev`
-  pins them. The other systems are not pinned.
+  replicas and the client share the CPUs and the disk. No process is pinned.
 - All clients run on one thread and talk to the leader. Quorate's clients share one `Client` of
   `quorate-client`. etcd and NATS get small clients of this benchmark, on up to 16 connections.
 - Each client has its own key, with a value of 256 bytes. Gets read recent values, from memory.

@@ -1,4 +1,4 @@
-//! The report on the load of Kubernetes: runs its parts within a fixed time.
+//! The report on the load of Kubernetes.
 //!
 //! `parts` lists them, and `page` writes the text from their CSV files.
 
@@ -10,41 +10,34 @@ use super::origin::{Origin, versions};
 use crate::key_calls::Outcome;
 use crate::kubernetes::arguments::System;
 use crate::kubernetes::figures::Figures;
-use crate::kubernetes::timeline::write_csv;
+use crate::table::{read_rows, write_rows};
 use clap::ValueEnum;
 use parts::{Part, SYSTEMS};
-use serde::de::DeserializeOwned;
 use std::fs;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-/// The time budget for the whole report, in seconds. Cleanup may add a few more.
-const BUDGET_S: f64 = 1290.0;
-const LIMIT_MIN_S: f64 = 30.0;
-
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (arguments, start) = (report.arguments, Instant::now());
+    let origins_path = report.file_path("parts", "csv");
+    let mut origins: Vec<Origin> = read_rows(&origins_path)?;
     let is_wanted = |part: &Part| {
         let named = &arguments.kubernetes_part;
-        !arguments.redraw && (named.is_empty() || named.contains(part))
+        !arguments.redraw
+            && (named.is_empty() || named.contains(part))
+            && !report.has_measured(&origins, &part.name())
     };
     let due = Vec::from_iter(Part::value_variants().iter().copied().filter(is_wanted));
-    let origins_path = report.file_path("parts", "csv");
-    let mut origins: Vec<Origin> = read(&origins_path)?;
     if !due.is_empty() {
         check_programs(report)?;
     }
-    for (index, &part) in due.iter().enumerate() {
-        // Reserve time for the later parts. The first system gets half of the remainder, and the
-        // second gets whatever is left after that.
-        let reserved: f64 = due[index + 1..].iter().map(|part| part.seconds()).sum();
-        let rows = [(SYSTEMS[0], 0.5), (SYSTEMS[1], 1.0)].map(|(system, share)| {
-            let left = BUDGET_S - start.elapsed().as_secs_f64() - reserved;
-            let limit = (share * left).clamp(LIMIT_MIN_S, part.seconds_max());
-            measure(report, part, system, limit as u32)
+    for part in due {
+        let searched = read_rows(&report.file_path(&Part::SearchDisk.name(), "csv"))?;
+        let rows = SYSTEMS.map(|system| match part {
+            Part::Hold => hold(report, system, &searched),
+            _ => measure(report, part, system, ""),
         });
-        write_csv(&report.file_path(&part.name(), "csv"), &rows.concat())?;
+        write_rows(&report.file_path(&part.name(), "csv"), &rows.concat())?;
         let mut others = versions(&arguments.peers_dir).into_iter();
         origins.retain(|origin| origin.part != part.name());
         origins.push(Origin {
@@ -53,14 +46,14 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
                 .unwrap_or_default(),
             ..Origin::now(report, &part.name())?
         });
-        write_csv(&origins_path, &origins)?;
+        write_rows(&origins_path, &origins)?;
         eprintln!(
             "{}: done after {} s",
             part.name(),
             start.elapsed().as_secs()
         );
     }
-    let rows = |part: &Part| Ok((*part, read(&report.file_path(&part.name(), "csv"))?));
+    let rows = |part: &Part| Ok((*part, read_rows(&report.file_path(&part.name(), "csv"))?));
     let parts = Part::value_variants().iter().map(rows);
     page::write(report, &parts.collect::<Outcome<Vec<_>>>()?, &origins)
 }
@@ -80,23 +73,38 @@ fn check_programs(report: &Report<'_>) -> Outcome<()> {
     }
 }
 
-/// Reads the rows of a CSV file. A missing file yields no rows.
-fn read<T: DeserializeOwned>(path: &Path) -> Outcome<Vec<T>> {
-    if !path.exists() {
-        return Ok(Vec::new());
+/// Runs the sizes that passed the short search, from the largest down, until one holds.
+fn hold(report: &Report<'_>, system: System, searched: &[Figures]) -> Vec<Figures> {
+    let mut rows = Vec::new();
+    for step in searched
+        .iter()
+        .rev()
+        .filter(|step| step.system == system.name() && step.holds())
+    {
+        rows.extend(measure(
+            report,
+            Part::Hold,
+            system,
+            &format!(" --nodes {}", step.nodes),
+        ));
+        if rows.last().is_some_and(Figures::holds) {
+            break;
+        }
     }
-    let rows = csv::Reader::from_path(path)?.into_deserialize();
-    let rows = rows.collect::<Result<_, _>>();
-    Ok(rows.map_err(|error| format!("{}: {error}. Measure it again", path.display()))?)
+    rows
 }
 
 /// Runs one part on one system in a subprocess, so that its memory is released afterwards. A
 /// failure is returned as a row.
-fn measure(report: &Report<'_>, part: Part, system: System, limit_seconds: u32) -> Vec<Figures> {
+fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) -> Vec<Figures> {
+    let limit_seconds = part.seconds_max();
     let (arguments, name) = (report.arguments, part.name_with(system));
     let run = || -> Outcome<Vec<Figures>> {
         let (flags, own) = (part.flags(arguments.quick), part.flags_of(system));
-        let words = format!("kubernetes --system {} {flags}{own}", system.name());
+        let words = format!(
+            "kubernetes --system {} {flags}{own}{more_flags}",
+            system.name()
+        );
         eprintln!("quorate-bench {words} --limit-seconds {limit_seconds}");
         let out = report.file_path(&name, "svg");
         // A run that fails early must not show the plot of an earlier one.

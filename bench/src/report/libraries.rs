@@ -1,8 +1,9 @@
 //! Generates the benchmark report that compares the embedded engine with other Raft libraries.
 
+use super::Report;
 use super::origin::{Origin, command};
-use super::{Report, table};
 use crate::libraries::SYSTEMS;
+use crate::table;
 use std::error::Error;
 
 const INTRODUCTION: &str = "\
@@ -31,14 +32,16 @@ const METHOD: &str = "\
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let (rounds, ms) = (report.either("7", "1"), report.either("700", "200"));
     let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
-    let figures = report.measure(&["libraries", "--rounds", rounds, "--millis", ms, &peers])?;
+    let figures =
+        report.measure_and_keep(&["libraries", "--rounds", rounds, "--millis", ms, &peers])?;
     let origin = Origin {
         others: "openraft 0.10.0-alpha.37, dragonboat v4.0.0-20221229082114".to_owned(),
         ..Origin::now(report, "libraries")?
     };
     Ok(format!(
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\nRun `bench/peers/get` first.\n\n{}\n\
-         The systems take turns, in {rounds} rounds with blocks of {ms} ms.\n\n{METHOD}",
+         The systems take turns, in [{rounds} rounds](libraries-rounds.json) with \
+         blocks of {ms} ms.\n\n{METHOD}",
         table::compared(&serde_json::from_value(figures)?, &SYSTEMS),
         command(&format!("-- report libraries --date {}", origin.date)),
     ))

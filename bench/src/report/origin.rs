@@ -1,13 +1,14 @@
 //! Records the date, machine and software versions of a measurement.
 
 use super::Report;
-use quorate_engine::start::flush_probe::device_of;
-use quorate_storage::check_data_dir;
+use crate::processes::output_of;
+use quorate_testbed::own_quorate;
 use serde::{Deserialize, Serialize};
 use std::error::Error;
+use std::fmt;
 use std::path::Path;
 use std::process::Command;
-use std::{fmt, fs};
+use std::sync::OnceLock;
 
 /// The date, machine and software versions with which one part of a report was measured.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,10 +30,10 @@ impl Origin {
         Ok(Self {
             part: part.to_owned(),
             date: report.arguments.date.clone(),
-            commit: commit(),
+            commit: commit().to_owned(),
             others: String::new(),
             flush_method: String::new(),
-            machine: machine(&report.arguments.dir)?,
+            machine: crate::machine::describe(&report.arguments.dir)?,
         })
     }
 
@@ -49,7 +50,7 @@ pub(super) fn command(arguments: &str) -> String {
 
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Measured on {} with commit {}", self.date, self.commit)?;
+        write!(f, "Measured on {} {}", self.date, name_of(&self.commit))?;
         if !self.others.is_empty() {
             write!(f, ", {}", self.others)?;
         }
@@ -62,78 +63,47 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Describes the CPU, memory and kernel, and the disk that holds `dir`.
-fn machine(dir: &Path) -> Result<String, Box<dyn Error>> {
-    let device = device_of(dir)?;
-    let queue = |name: &str| {
-        let path = format!("/sys/dev/block/{device}/queue/{name}");
-        // A partition has the queue of its disk.
-        let of_disk = format!("/sys/dev/block/{device}/../queue/{name}");
-        read(&path)
-            .or_else(|| read(&of_disk))
-            .unwrap_or("unknown".into())
+/// Returns the commit from which the measured `quorate` was built, which need not be the one that
+/// is checked out. A build from outside of a repository has only its version.
+pub(super) fn commit() -> &'static str {
+    static COMMIT: OnceLock<String> = OnceLock::new();
+    COMMIT.get_or_init(|| {
+        let version =
+            own_quorate().and_then(|program| output_of(Command::new(program).arg("--version")));
+        let version = version.unwrap_or_default();
+        version
+            .trim()
+            .split_once('+')
+            .map_or(env!("CARGO_PKG_VERSION"), |(_, commit)| commit)
+            .to_owned()
+    })
+}
+
+fn name_of(commit: &str) -> String {
+    let kind = if commit.contains('.') {
+        "version"
+    } else {
+        "commit"
     };
-    let name = fs::canonicalize(format!("/sys/dev/block/{device}")).unwrap_or_default();
-    let name = name.file_name().unwrap_or_default().display();
-    let journal = match read(&format!("/sys/fs/ext4/{name}/journal_task")).as_deref() {
-        Some("<none>") => " without a journal",
-        Some(_) => " with a journal",
-        None => "",
-    };
-    Ok(format!(
-        "{} CPUs ({}), {} GiB, Linux {}; {}{journal}, write cache {}, FUA {}, scheduler {}",
-        std::thread::available_parallelism()?.get(),
-        processor(),
-        memory_gib().unwrap_or_default(),
-        read("/proc/sys/kernel/osrelease").unwrap_or("unknown".into()),
-        check_data_dir(dir)?.fs_kind,
-        queue("write_cache"),
-        queue("fua"),
-        queue("scheduler"),
-    ))
+    format!("with {kind} {commit}")
 }
 
-/// Describes the CPU, including family, model and stepping because one name can cover several
-/// generations.
-fn processor() -> String {
-    let field = |name| field("/proc/cpuinfo", name).unwrap_or("unknown".into());
-    format!(
-        "{}, family {} model {} stepping {}",
-        field("model name"),
-        field("cpu family"),
-        field("model"),
-        field("stepping")
-    )
+/// Returns the words by which a page names the current build.
+pub(super) fn build_name() -> String {
+    name_of(commit())
 }
 
-fn read(path: &str) -> Option<String> {
-    fs::read_to_string(path)
-        .ok()
-        .map(|text| text.trim().to_owned())
-}
-
-/// Returns the first value of `key` in a file of `key : value` lines.
-fn field(path: &str, key: &str) -> Option<String> {
-    let text = read(path)?;
-    let mut fields = text.lines().filter_map(|line| line.split_once(':'));
-    let (_, value) = fields.find(|(name, _)| name.trim() == key)?;
-    Some(value.trim().to_owned())
-}
-
-fn memory_gib() -> Option<u64> {
-    let total = field("/proc/meminfo", "MemTotal")?;
-    let kib: u64 = total.split_whitespace().next()?.parse().ok()?;
-    Some(kib.div_ceil(1 << 20))
-}
-
-/// Returns the Git commit checked out in the current directory, or "unknown".
-fn commit() -> String {
-    let output = Command::new("git")
-        .args(["rev-parse", "--short", "HEAD"])
-        .output();
-    let name = output.ok().filter(|output| output.status.success());
-    let name = name.and_then(|output| String::from_utf8(output.stdout).ok());
-    name.map_or("unknown".into(), |name| name.trim().to_owned())
+/// Describes when and where parts were measured, with one paragraph for consecutive equal origins.
+pub(super) fn paragraphs(origins: &[Origin]) -> String {
+    let groups = origins.chunk_by(|one, next| one.to_string() == next.to_string());
+    let paragraphs = groups.map(|group| {
+        let parts = Vec::from_iter(group.iter().map(|origin| origin.part.as_str()));
+        match group.len() == origins.len() {
+            true => group[0].to_string(),
+            false => format!("Parts {}: {}", parts.join(", "), group[0]),
+        }
+    });
+    Vec::from_iter(paragraphs).join("\n\n")
 }
 
 /// Returns the names and versions of the etcd and NATS binaries in `directory`.

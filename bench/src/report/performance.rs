@@ -4,20 +4,23 @@
 //! Each part stores its results in a CSV file, and the pages are generated from those files. One
 //! part can therefore be measured again while the others keep their results.
 //!
-//! `overview` writes the front page. `text` writes the detail page, with sections from `compared`
-//! and `costs`. `pipeline` writes a separate page.
+//! `rivals` writes the front page and the comparison. `text` writes the detail page, with sections
+//! from `compared`, `costs` and `loops`. `pipeline`, `soak` and `volumes` each write one page.
 
 mod compared;
 mod costs;
-mod overview;
+mod loops;
 mod pipeline;
+mod rivals;
+mod soak;
 mod text;
 mod volumes;
 
 use super::origin::Origin;
-use super::{Report, flame, list, table, words};
+use super::{Report, list, words};
 use crate::commit::{Plan, load};
 use crate::quorum::{Quorum, Setup, flush_method};
+use crate::{flame, table};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use std::error::Error;
@@ -53,6 +56,20 @@ const SETTINGS: &[&str] = &[
 /// A part of the performance report that can be measured independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
+    /// Quorate and other logs, by offered load
+    Logs,
+    /// quorate-etcd and other stores, by offered load
+    Stores,
+    /// The latency from producer to consumer
+    Delivery,
+    /// Kafka's own performance tools
+    Tools,
+    /// The check that each system waits for an fsync. It needs root
+    Fsync,
+    /// The CPU time of each loop
+    Loops,
+    /// A run of 30 minutes with retention
+    Soak,
     /// The floor and commits in turn
     Floor,
     /// Calls, switches, allocations and instructions of a commit
@@ -93,6 +110,13 @@ impl Part {
     /// Returns the name of this part as used in file names.
     fn key(self) -> &'static str {
         match self {
+            Part::Logs => "logs",
+            Part::Stores => "stores",
+            Part::Delivery => "delivery",
+            Part::Tools => "tools",
+            Part::Fsync => "fsync",
+            Part::Loops => "loops",
+            Part::Soak => "soak",
             Part::Floor => "floor",
             Part::Costs => "costs",
 
@@ -114,6 +138,11 @@ impl Part {
     /// Returns the columns of this part's CSV file, which are empty for flamegraphs.
     fn columns(self) -> &'static [&'static str] {
         match self {
+            Part::Logs | Part::Stores | Part::Delivery => rivals::RUN_COLUMNS,
+            Part::Tools => rivals::TOOLS_COLUMNS,
+            Part::Fsync => rivals::FSYNC_COLUMNS,
+            Part::Loops => loops::COLUMNS,
+            Part::Soak => soak::COLUMNS,
             Part::Floor => &["what", "method", "p50_us", "p99_us", "p999_us"],
             Part::Stages => &["clients", "role", "stage", "mean_us", "p99_us"],
             Part::Costs => &[
@@ -204,8 +233,11 @@ pub(super) fn write(
         "peers" => &[Part::Compare],
         _ => Part::all(),
     };
-    let mut origins = read_origins(&report.file_path("parts", "csv"))?;
+    let mut origins = table::read_rows(&report.file_path("parts", "csv"))?;
     for part in chosen {
+        if report.has_measured(&origins, part.key()) {
+            continue;
+        }
         match measure(report, *part) {
             Ok(rows) => keep(report, &mut origins, *part, &rows)?,
             // Keep this part's previous results and continue with the other parts.
@@ -213,17 +245,28 @@ pub(super) fn write(
         }
     }
     let figures = Figures::read(report)?;
-    fs::write(
-        report.out().join("README.md"),
-        overview::write(report, &origins, &figures)?,
-    )?;
-    let page = pipeline::write(report, figures.of(Part::Pipeline))?;
-    fs::write(report.out().join("pipeline.md"), page)?;
+    rivals::write(report, &origins, &figures)?;
+    let pages = [
+        (
+            "pipeline.md",
+            pipeline::write(report, figures.of(Part::Pipeline))?,
+        ),
+        ("soak.md", soak::write(report, figures.of(Part::Soak))?),
+        ("volumes.md", volumes::write(report, &figures)?),
+    ];
+    for (name, page) in pages {
+        fs::write(report.out().join(name), page)?;
+    }
     text::write(report, &figures)
 }
 
 fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>> {
     let measured = match part {
+        Part::Logs | Part::Stores | Part::Delivery | Part::Tools | Part::Fsync => {
+            rivals::measure(report, part)
+        }
+        Part::Loops => report.measure(&["loops", "--seconds", report.either("3", "0.2")]),
+        Part::Soak => soak::measure(report),
         Part::Floor => return floor(report),
         Part::Timeline => return Ok(timeline(&report.measure(&["timeline"])?)),
         Part::Flames => return flames(report),
@@ -265,31 +308,27 @@ fn keep(report: &Report<'_>, origins: &mut Vec<Origin>, part: Part, rows: &[Valu
     origin.others = others(&report.arguments.peers_dir);
     origins.retain(|origin| origin.part != part.key());
     origins.push(origin);
-    let mut file = csv::Writer::from_path(report.file_path("parts", "csv"))?;
-    origins
-        .iter()
-        .try_for_each(|origin| file.serialize(origin))?;
-    Ok(file.flush()?)
+    table::write_rows(&report.file_path("parts", "csv"), origins)
 }
 
-fn read_origins(path: &Path) -> Result<Vec<Origin>, Box<dyn Error>> {
-    if !path.exists() {
-        return Ok(Vec::new());
-    }
-    let mut file = csv::Reader::from_path(path)?;
-    Ok(file.deserialize().collect::<Result<_, _>>()?)
-}
-
-/// Returns the versions of etcd, NATS and Kafka installed in `directory`.
+/// Returns the versions of the other systems that are installed in `directory`.
 fn others(directory: &Path) -> String {
-    let jars = fs::read_dir(directory.join("kafka")).into_iter().flatten();
-    let kafka = jars.flatten().filter_map(|jar| {
-        let name = jar.file_name().to_string_lossy().into_owned();
-        let version = name.strip_prefix("kafka_2.13-")?.strip_suffix(".jar")?;
-        Some(format!("Kafka {version}"))
-    });
-    let all = super::origin::versions(directory).into_iter().chain(kafka);
-    all.collect::<Vec<_>>().join(", ")
+    let mut all = super::origin::versions(directory);
+    for (name, prefix) in [
+        ("Kafka", "kafka_2.13-"),
+        ("Aeron", "aeron-all-"),
+        ("ZooKeeper", "zookeeper-jute-"),
+    ] {
+        let jars = fs::read_dir(directory.join(name.to_lowercase()))
+            .into_iter()
+            .flatten();
+        all.extend(jars.flatten().filter_map(|jar| {
+            let file = jar.file_name().into_string().ok()?;
+            let version = file.strip_prefix(prefix)?.strip_suffix(".jar")?;
+            Some(format!("{name} {version}"))
+        }));
+    }
+    all.join(", ")
 }
 
 /// Finds the fastest baseline configurations, then measures them in alternation with real commits.
@@ -347,32 +386,21 @@ fn timeline(measured: &Value) -> Vec<Value> {
 
 fn compare(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     let peers = report.arguments.peers_dir.to_string_lossy().into_owned();
-    let mut arguments = vec!["compare", "--peers-dir", &peers];
-    if report.arguments.quick {
-        arguments.extend(["--in-flight", "1,256,1024", "--record-size", "256"]);
-        arguments.extend([
-            "--rate",
-            "1000",
-            "--seconds",
-            "0.5",
-            "--rounds",
-            "1",
-            "--sustain",
-            "1",
-        ]);
-    } else {
-        arguments.extend(["--in-flight", "1,16,256", "--record-size", "256"]);
-        arguments.extend([
-            "--rate",
-            "1000,5000",
-            "--rounds",
-            "4",
-            "--seconds",
-            "0.4",
-            "--sustain",
-            "20",
-        ]);
-    }
+    let loads = "--in-flight=1,256 --record-size=256 --rate=1000 --seconds=0.4";
+    let mut arguments = vec![
+        "compare",
+        "--unpinned",
+        "--peers=echo,nats,kafka,kafka-raft",
+        "--peers-dir",
+        &peers,
+    ];
+    arguments.extend(loads.split(' '));
+    arguments.extend([
+        "--rounds",
+        report.either("4", "1"),
+        "--sustain",
+        report.either("10", "1"),
+    ]);
     report.measure(&arguments)
 }
 
@@ -430,7 +458,8 @@ fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
             scope.spawn(move || {
                 let path = report.file_path(role, "svg");
                 let title = format!("{role}, {FLAME_CLIENTS} clients");
-                flame::draw_process(&path, &title, process, FLAME_SECONDS, &report.arguments.dir)
+                flame::profile_process(process, FLAME_SECONDS as f64, &report.arguments.dir)
+                    .and_then(|stacks| flame::render(&stacks, &title, &path))
                     .map_err(|error| error.to_string())
             })
         });

@@ -1,6 +1,7 @@
 //! The report that compares a TLS listener with a plaintext one.
 
-use super::{Report, list, number, origin::Origin, table, words};
+use super::{Report, list, number, origin::Origin, words};
+use crate::table;
 use std::error::Error;
 
 const INTRODUCTION: &str = "\

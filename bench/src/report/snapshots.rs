@@ -1,6 +1,7 @@
 //! The report on snapshot speed, the effect of snapshots on commits, and restart time after a kill.
 
-use super::{Report, list, number, origin::Origin, table};
+use super::{Report, list, number, origin::Origin};
+use crate::table;
 use serde_json::Value;
 use std::error::Error;
 

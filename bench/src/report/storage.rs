@@ -1,6 +1,7 @@
 //! The report that compares the storage engine with a bare ring.
 
-use super::{Report, flame, list, number, origin::Origin, table, words};
+use super::{Report, list, number, origin::Origin, words};
+use crate::{flame, table};
 use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
 use quorate_ring::Engine;

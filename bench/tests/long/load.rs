@@ -89,3 +89,29 @@ fn volumes_have_a_delay_between_them_and_their_traffic_is_counted() {
     // Each 256-byte record costs a 4 KiB data block and a 4 KiB mark.
     assert!(rows[1]["traffic"].as_f64().unwrap() >= 32.0, "{rows}");
 }
+
+#[test]
+fn a_soak_run_counts_each_due_commit_in_its_interval() {
+    let rows = bench(&["soak", "--seconds=1", "--intervals=2", "--rate=200"]);
+    let counts = rows.as_array().unwrap().iter().map(|row| &row["commits"]);
+    assert!(counts.eq([100, 100]), "{rows}");
+}
+
+#[test]
+fn each_loop_of_a_layout_is_found_among_the_threads() {
+    let rows = bench(&["loops", "--seconds=0.1"]);
+    for (index, expected) in [
+        (0, [true, false, false]),
+        (6, [true, true, false]),
+        (12, [true; 3]),
+    ] {
+        let found = ["raft_us", "log_us", "client_us"].map(|key| rows[index][key].is_number());
+        assert_eq!(found, expected, "{rows}");
+    }
+}
+
+#[test]
+fn no_commit_is_faster_than_the_flush_of_a_majority() {
+    let rows = bench(&["rivals", "--measure=fsync", "--systems=quorate"]);
+    assert_eq!(rows[0]["waits_for_majority"], true, "{rows}");
+}

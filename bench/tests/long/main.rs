@@ -4,5 +4,6 @@ mod common;
 mod costs;
 mod failover;
 mod floor;
+mod hosts;
 mod kubernetes;
 mod load;

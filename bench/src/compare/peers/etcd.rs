@@ -30,7 +30,7 @@ pub(super) fn start(
 
 /// Starts three members of any binary that accepts etcd's flags, and returns their processes and
 /// client addresses.
-pub(super) fn start_program(
+pub(crate) fn start_program(
     program: &Path,
     mut processes: Processes,
     base_port: u16,

@@ -3,7 +3,7 @@
 //! It runs on one epoll thread and uses as many connections as the other load generators. It
 //! competes with the members for CPU time, so its own cost affects the results.
 
-use crate::commit::{CONNECTIONS_MAX, Plan};
+use crate::commit::Plan;
 use crate::key_calls::block_on;
 use crate::latency::Latencies;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -73,7 +73,7 @@ struct Run {
 
 /// Blocks until one of the members is the leader. Fails if there is still no leader after
 /// `TIMEOUT`.
-pub(super) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
+pub(crate) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
     let end = Instant::now() + TIMEOUT;
     loop {
         match block_on(leader(endpoints)) {
@@ -85,7 +85,7 @@ pub(super) fn wait_for_leader(endpoints: &[String]) -> Result<(), Failure> {
 }
 
 /// Runs `plan` against the etcd leader and returns the put latencies.
-pub(super) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Failure> {
+pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Failure> {
     block_on(async {
         let connections = connect_to_leader(endpoints, plan).await?;
         let begin = Instant::now();
@@ -111,7 +111,7 @@ pub(super) async fn connect_to_leader(
 ) -> Result<Vec<SendRequest<Bytes>>, Failure> {
     let leader = leader(endpoints).await?;
     let mut connections = Vec::new();
-    for _ in 0..plan.clients.min(CONNECTIONS_MAX) {
+    for _ in 0..plan.clients.min(plan.connections) {
         connections.push(connect(leader).await?);
     }
     Ok(connections)

@@ -33,7 +33,7 @@ pub(super) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box
 
 /// Starts the Kafka nodes, and returns their processes and client addresses (`HOST:PORT`). Startup
 /// takes about 30 seconds.
-pub(super) fn start(
+pub(crate) fn start(
     peers: &Path,
     parent: &Path,
     site: &Site,

@@ -3,6 +3,7 @@
 use crate::commit::Plan;
 use crate::failover::Commit;
 use crate::latency::Latencies;
+use crate::pacing::{self, Transport};
 use crate::quorum::TOPIC;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::{ClientContext, DefaultClientContext};
@@ -21,18 +22,18 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum time to wait for one delivery report.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
-/// A producer context that sends each record's start time and delivery error, if any, to a channel.
-struct Delivered(Sender<(Instant, Option<KafkaError>)>);
+/// A producer context that sends each record's client and delivery error, if any, to a channel.
+struct Delivered(Sender<(usize, Option<KafkaError>)>);
 
 impl ClientContext for Delivered {}
 
 impl ProducerContext for Delivered {
-    type DeliveryOpaque = Box<Instant>;
+    type DeliveryOpaque = usize;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, start: Box<Instant>) {
+    fn delivery(&self, result: &DeliveryResult<'_>, client: usize) {
         let error = result.as_ref().err().map(|(error, _)| error.clone());
         // The receiver is dropped when the run ends.
-        let _ = self.0.send((*start, error));
+        let _ = self.0.send((client, error));
     }
 }
 
@@ -52,7 +53,7 @@ fn without_linger(servers: &[String]) -> ClientConfig {
 
 /// Creates a topic with one partition and three replicas, retrying until the brokers are up.
 /// `flush_messages` overrides the topic's `flush.messages` setting.
-pub(super) fn create_topic(
+pub(crate) fn create_topic(
     servers: &[String],
     name: &str,
     flush_messages: Option<&str>,
@@ -80,17 +81,27 @@ pub(super) fn create_topic(
     }
 }
 
-/// Runs `plan` as a closed loop with `linger.ms=0`. The plan's rate is ignored.
-pub(super) fn run(
+/// Runs `plan` with `linger.ms=0`.
+pub(crate) fn run(
     servers: &[String],
     topic: &str,
     plan: &Plan,
 ) -> Result<Latencies, Box<dyn Error>> {
-    let mut config = without_linger(servers);
     // Use the Java client's limit. Without a limit, every record is sent in its own batch as soon
     // as an earlier record completes.
-    config.set("max.in.flight", "5");
-    closed_loop(&config, topic, plan)
+    run_with_limit(servers, topic, plan, 5)
+}
+
+/// Works like [`run`], with at most `requests` batches in flight.
+pub(crate) fn run_with_limit(
+    servers: &[String],
+    topic: &str,
+    plan: &Plan,
+    requests: u8,
+) -> Result<Latencies, Box<dyn Error>> {
+    let mut config = without_linger(servers);
+    config.set("max.in.flight", requests.to_string());
+    produce(&config, topic, plan)
 }
 
 /// Runs `plan` as a closed loop with librdkafka's default batching.
@@ -104,33 +115,14 @@ pub(crate) fn batched(
         warm_up: Duration::from_millis(500),
         ..plan.clone()
     };
-    closed_loop(&config(servers), topic, &plan)
+    produce(&config(servers), topic, &plan)
 }
 
-fn closed_loop(
-    config: &ClientConfig,
-    topic: &str,
-    plan: &Plan,
-) -> Result<Latencies, Box<dyn Error>> {
+fn produce(config: &ClientConfig, topic: &str, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
     let mut load = Load::new(config, topic, plan.record_size)?;
     // The first record also pays for connecting and leader discovery, so it is not measured.
-    load.send()?;
-    load.delivered()?;
-    let start = Instant::now() + plan.warm_up;
-    let end = start + plan.duration;
-    let mut latencies = Latencies::new();
-    loop {
-        while load.in_flight < plan.clients && Instant::now() < end {
-            load.send()?;
-        }
-        if load.in_flight == 0 {
-            return Ok(latencies);
-        }
-        let begun = load.delivered()?;
-        if begun >= start && begun < end {
-            latencies.record(begun.elapsed());
-        }
-    }
+    load.commit()?;
+    pacing::run(&mut load, plan)
 }
 
 /// Returns a function that commits one record through librdkafka. `settings` are additional
@@ -144,18 +136,14 @@ pub(crate) fn producer(servers: &[String], settings: &[String]) -> Result<Commit
         config.set(key, value);
     }
     let mut load = Load::new(&config, TOPIC, 256)?;
-    Ok(Box::new(move || {
-        load.send()?;
-        load.delivered().map(drop)
-    }))
+    Ok(Box::new(move || load.commit()))
 }
 
 struct Load<'a> {
     producer: ThreadedProducer<Delivered>,
-    delivered: Receiver<(Instant, Option<KafkaError>)>,
+    delivered: Receiver<(usize, Option<KafkaError>)>,
     topic: &'a str,
     value: Vec<u8>,
-    in_flight: usize,
 }
 
 impl<'a> Load<'a> {
@@ -167,24 +155,34 @@ impl<'a> Load<'a> {
             delivered,
             topic,
             value: vec![b'v'; record_size],
-            in_flight: 0,
         })
     }
 
-    fn send(&mut self) -> Result<(), KafkaError> {
-        let start = Box::new(Instant::now());
-        let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, start);
+    /// Sends one record, and waits for its delivery report.
+    fn commit(&mut self) -> Result<(), Box<dyn Error>> {
+        let mut done = Vec::new();
+        self.send(0)?;
+        self.receive(RESPONSE_TIMEOUT, &mut done)?;
+        match done.is_empty() {
+            true => Err(format!("no response for {RESPONSE_TIMEOUT:?}").into()),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Transport for Load<'_> {
+    fn send(&mut self, client: usize) -> Result<(), Box<dyn Error>> {
+        let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, client);
         let sent = self.producer.send(record.partition(0).payload(&self.value));
-        self.in_flight += 1;
-        sent.map_err(|(error, _)| error)
+        sent.map_err(|(error, _)| error.into())
     }
 
-    /// Waits for the next delivery report and returns the time at which its record was sent.
-    fn delivered(&mut self) -> Result<Instant, Box<dyn Error>> {
-        let response = self.delivered.recv_timeout(RESPONSE_TIMEOUT);
-        let (begun, error) =
-            response.map_err(|_| format!("no response for {RESPONSE_TIMEOUT:?}"))?;
-        self.in_flight -= 1;
-        error.map_or(Ok(begun), |error| Err(error.into()))
+    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Result<(), Box<dyn Error>> {
+        let first = self.delivered.recv_timeout(timeout);
+        for (client, error) in first.into_iter().chain(self.delivered.try_iter()) {
+            error.map_or(Ok(()), Err)?;
+            done.push(client);
+        }
+        Ok(())
     }
 }

@@ -1,8 +1,9 @@
 //! A launcher and a minimal client for NATS JetStream. Three servers replicate one stream and fsync
 //! every write.
 
-use crate::commit::{CONNECTIONS_MAX, Plan};
+use crate::commit::Plan;
 use crate::latency::Latencies;
+use crate::pacing::{self, Transport};
 use crate::processes::{Processes, peer_file};
 use crate::site::Site;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -22,17 +23,17 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-pub(super) struct Stream {
+pub(crate) struct Stream {
     pub(super) name: &'static str,
     pub(super) config: &'static str,
 }
 
-pub(super) const LOG: Stream = Stream {
+pub(crate) const LOG: Stream = Stream {
     name: "log",
     config: r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#,
 };
 
-pub(super) fn start(
+pub(crate) fn start(
     peers: &Path,
     parent: &Path,
     site: &Site,
@@ -175,7 +176,7 @@ impl Connection {
     }
 }
 
-/// A workload that defines what each client publishes in a closed loop.
+/// A workload that defines what each client publishes.
 pub(super) trait Messages {
     fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()>;
 
@@ -193,47 +194,59 @@ impl Messages for Appends {
     }
 }
 
-/// Runs a closed-loop append load against the leader of [`LOG`].
-pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
+/// Runs an append load against the leader of [`LOG`].
+pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
     let mut appends = Appends(vec![b'v'; plan.record_size]);
-    closed_loop(&mut connect_to_leader(&LOG, plan)?, plan, &mut appends)
+    publish(&mut connect_to_leader(&LOG, plan)?, plan, &mut appends)
 }
 
 pub(super) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Connection>> {
-    let (port, count) = (leader(stream)?, plan.clients.min(CONNECTIONS_MAX));
+    let (port, count) = (leader(stream)?, plan.clients.min(plan.connections));
     (0..count)
         .map(|_| Connection::open(port, TIMEOUT))
         .collect()
 }
 
-pub(super) fn closed_loop(
+pub(super) fn publish(
     connections: &mut [Connection],
     plan: &Plan,
     messages: &mut impl Messages,
 ) -> Outcome<Latencies> {
-    let (count, begin) = (connections.len(), Instant::now());
-    let measured = begin + plan.warm_up..begin + plan.warm_up + plan.duration;
-    let (mut started, mut in_flight) = (vec![begin; plan.clients], plan.clients);
-    for client in 0..plan.clients {
-        messages.send(&mut connections[client % count], client)?;
+    pacing::run(
+        &mut Publisher {
+            connections,
+            messages,
+        },
+        plan,
+    )
+}
+
+struct Publisher<'a, M> {
+    connections: &'a mut [Connection],
+    messages: &'a mut M,
+}
+
+impl<M: Messages> Transport for Publisher<'_, M> {
+    fn send(&mut self, client: usize) -> Outcome<()> {
+        let index = client % self.connections.len();
+        self.messages.send(&mut self.connections[index], client)
     }
-    let mut latencies = Latencies::new();
-    while in_flight > 0 {
-        connections
+
+    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
+        self.connections
             .iter_mut()
             .try_for_each(|one| one.output.flush())?;
-        let mut sockets: Vec<_> = connections
+        let mut sockets: Vec<_> = self
+            .connections
             .iter()
             .map(|one| PollFd::new(one.input.get_ref(), PollFlags::IN))
             .collect();
-        if poll(&mut sockets, Some(&Timespec::try_from(TIMEOUT)?))? == 0 {
-            return Err("NATS does not respond".into());
-        }
+        poll(&mut sockets, Some(&Timespec::try_from(timeout)?))?;
         let ready: Vec<_> = sockets
             .iter()
             .map(|one| !one.revents().is_empty())
             .collect();
-        for (connection, mut has_more) in connections.iter_mut().zip(ready) {
+        for (connection, mut has_more) in self.connections.iter_mut().zip(ready) {
             while has_more {
                 let reply = connection.next_reply()?;
                 has_more = !connection.input.buffer().is_empty();
@@ -243,18 +256,10 @@ pub(super) fn closed_loop(
                 if text.contains("error") || !text.contains("seq") {
                     return Err(format!("NATS refused a record: {text}").into());
                 }
-                messages.on_ack(client, &text)?;
-                let now = Instant::now();
-                let start = std::mem::replace(&mut started[client], now);
-                if measured.contains(&start) {
-                    latencies.record(now - start);
-                }
-                match now < measured.end {
-                    true => messages.send(connection, client)?,
-                    false => in_flight -= 1,
-                }
+                self.messages.on_ack(client, &text)?;
+                done.push(client);
             }
         }
+        Ok(())
     }
-    Ok(latencies)
 }

@@ -1,7 +1,7 @@
 //! Conditional updates of a NATS key-value bucket. Each message carries the expected last sequence
 //! number of its subject.
 
-use super::nats::{Connection, Messages, Stream, closed_loop, connect_to_leader};
+use super::nats::{Connection, Messages, Stream, connect_to_leader, publish};
 use crate::commit::Plan;
 use crate::key_calls::{Outcome, STALE_STORED, new_key};
 use crate::latency::Latencies;
@@ -66,7 +66,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<Latencies> {
             updates.on_ack(client, &text)?;
         }
     }
-    let latencies = closed_loop(&mut connections, plan, &mut updates)?;
+    let latencies = publish(&mut connections, plan, &mut updates)?;
     updates.keys[0][0].1 -= 1;
     updates.send(&mut connections[0], 0)?;
     let (_, text) = connections[0].wait_for_reply()?;

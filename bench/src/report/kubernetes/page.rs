@@ -3,11 +3,12 @@
 use super::parts::{Part, SYSTEMS};
 use crate::key_calls::Outcome;
 use crate::kubernetes::arguments::{ETCD_SETTINGS, System};
-use crate::kubernetes::figures::{Figures, LATE_MS, shown};
+use crate::kubernetes::figures::{DISK_RATIO, Figures, LATE_MS, shown};
 use crate::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
-use crate::report::origin::{Origin, command};
-use crate::report::plot::{self, Labels};
-use crate::report::{Report, table};
+use crate::plot::{self, Labels};
+use crate::report::Report;
+use crate::report::origin::{Origin, command, paragraphs};
+use crate::table;
 
 const TEMPLATE: &str = include_str!("page.txt");
 
@@ -25,6 +26,7 @@ pub(super) fn write(report: &Report<'_>, parts: &Parts, origins: &[Origin]) -> O
         "**This is a quick report with tiny stores. It only shows that each part runs.**\n\n";
     let sections = [
         ("{quick}", report.either("", quick).to_owned()),
+        ("{held}", held(report, parts)),
         ("{largest}", largest(parts)),
         ("{steps}", steps(report, parts)?),
         ("{runs}", runs([Part::Disk, Part::Volumes])),
@@ -32,7 +34,7 @@ pub(super) fn write(report: &Report<'_>, parts: &Parts, origins: &[Origin]) -> O
         ("{paper}", on_paper()),
         ("{settings}", settings.concat()),
         ("{flags}", flags.collect()),
-        ("{origins}", origin_lines(origins)),
+        ("{origins}", paragraphs(origins) + "\n\n"),
         (
             "{command}",
             command("--features peers -- report kubernetes"),
@@ -53,6 +55,51 @@ fn searches(parts: &Parts) -> impl Iterator<Item = (Part, System, Vec<&Figures>)
     searches.flat_map(|(part, _)| SYSTEMS.map(|system| (*part, system, rows(parts, *part, system))))
 }
 
+/// Renders each long run, and the plot of each system's last one.
+fn held(report: &Report<'_>, parts: &Parts) -> String {
+    let mut text = table::header(&[
+        "system",
+        "nodes",
+        "holds",
+        "seconds",
+        "Compacts",
+        "writes a second",
+        "writes: p99 ms",
+        "watch delay: p99 ms",
+        "memory: MiB",
+        "snapshot cycles",
+        "disk bytes for each written byte",
+    ]);
+    let mut plots = String::new();
+    for system in SYSTEMS {
+        for run in rows(parts, Part::Hold, system) {
+            text += &table::line(&[
+                run.system.clone(),
+                run.nodes.to_string(),
+                if run.holds() { "**yes**" } else { "no" }.to_owned(),
+                shown(run.seconds),
+                run.compacts.to_string(),
+                shown(run.writes_per_s),
+                shown(run.write_p99_ms),
+                shown(run.watch_p99_ms),
+                shown(run.memory_mib),
+                run.snapshot_cycles
+                    .map_or(shown(None), |count| count.to_string()),
+                shown(run.disk_ratio),
+            ]);
+        }
+        let course = Part::Hold.name_with(system);
+        if report.file_path(&course, "svg").exists() {
+            plots += &format!(
+                "\n![{} over time]({})\n",
+                system.name(),
+                report.name(&course, "svg")
+            );
+        }
+    }
+    text + &plots
+}
+
 fn largest(parts: &Parts) -> String {
     let mut text = table::header(&[
         "disk",
@@ -70,7 +117,7 @@ fn largest(parts: &Parts) -> String {
         text += &table::line(&[
             part.title().to_owned(),
             system.name().to_owned(),
-            best.map_or("none".to_owned(), |best| format!("**{}**", best.nodes)),
+            best.map_or("none".to_owned(), |best| best.nodes.to_string()),
             of_best(|best| best.writes_per_s),
             of_best(|best| best.write_p99_ms),
             of_best(|best| best.watch_p99_ms),
@@ -167,6 +214,10 @@ fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
     }
     let mut text = table::header(&columns);
     for (index, (name, _)) in Figures::default().lines().into_iter().enumerate() {
+        // These runs are shorter than a snapshot cycle.
+        if name == DISK_RATIO {
+            continue;
+        }
         let figures = cells.iter().map(|column| column[index].1.as_str());
         text += &table::line(&Vec::from_iter([name].into_iter().chain(figures)));
     }
@@ -222,15 +273,4 @@ fn on_paper() -> String {
         }),
     ]
     .concat()
-}
-
-/// Describes when and where the parts were measured, merging consecutive parts with the same
-/// description.
-fn origin_lines(origins: &[Origin]) -> String {
-    let groups = origins.chunk_by(|one, next| one.to_string() == next.to_string());
-    let line = |group: &[Origin]| {
-        let names = Vec::from_iter(group.iter().map(|origin| origin.part.as_str()));
-        format!("Parts {}: {}\n\n", names.join(", "), group[0])
-    };
-    groups.map(line).collect()
 }

@@ -17,6 +17,8 @@ pub(in crate::report) enum Part {
     Volumes,
     /// The largest cluster on the plain disk
     SearchDisk,
+    /// The largest of those sizes that holds for five minutes with Compacts
+    Hold,
     /// The largest cluster on modelled volumes
     SearchVolumes,
     /// A store of 10 GB on one member
@@ -40,7 +42,7 @@ impl Part {
 
     pub(super) fn title(self) -> &'static str {
         match self {
-            Self::Disk | Self::SearchDisk => "plain disk",
+            Self::Disk | Self::SearchDisk | Self::Hold => "plain disk",
             Self::Volumes | Self::SearchVolumes => "modelled volumes",
             Self::Store10Gb => "10 GB on one member",
             Self::Store3Gb => "3 GB on three members",
@@ -51,28 +53,23 @@ impl Part {
         matches!(self, Self::SearchDisk | Self::SearchVolumes)
     }
 
-    /// Returns the seconds reserved for running this part on both systems.
-    pub(super) fn seconds(self) -> f64 {
-        match self {
-            Self::Disk | Self::Volumes => 90.0,
-            Self::SearchDisk | Self::SearchVolumes => 150.0,
-            Self::Store10Gb => 280.0,
-            Self::Store3Gb => 400.0,
-        }
-    }
-
     /// Returns the maximum seconds that one system may spend on this part.
-    pub(super) fn seconds_max(self) -> f64 {
+    pub(super) fn seconds_max(self) -> u32 {
         match self {
-            Self::Disk | Self::Volumes => 90.0,
-            Self::SearchDisk | Self::SearchVolumes => 110.0,
-            Self::Store10Gb | Self::Store3Gb => 600.0,
+            Self::Disk | Self::Volumes => 120,
+            Self::SearchDisk | Self::SearchVolumes => 180,
+            Self::Store10Gb | Self::Store3Gb => 600,
+            Self::Hold => 1200,
         }
     }
 
     /// Returns the `quorate-bench kubernetes` arguments for this part.
     pub(super) fn flags(self, is_quick: bool) -> String {
         let nodes = match (self, is_quick) {
+            (Self::Hold, _) => {
+                let seconds = if is_quick { 3 } else { 300 };
+                return format!("--hold-seconds {seconds} --event-seconds 60 --shrink 8");
+            }
             (Self::Disk | Self::Volumes, false) => "2000",
             (Self::Disk | Self::Volumes, true) => "100",
             (Self::SearchDisk | Self::SearchVolumes, false) => NODES,
@@ -81,7 +78,7 @@ impl Part {
             (Self::Store10Gb | Self::Store3Gb, true) => "10",
         };
         let own = match self {
-            Self::Disk => "",
+            Self::Disk | Self::Hold => "",
             Self::Volumes => " --on-volumes",
             Self::SearchDisk => " --shrink 8",
             Self::SearchVolumes => " --shrink 8 --on-volumes",

@@ -1,9 +1,8 @@
 //! The report sections that compare Quorate with other systems.
 
-use super::overview::SYSTEMS;
 use super::{Figures, Part, Written};
-use crate::report::plot::{self, Labels, Series, series};
-use crate::report::{Report, number, table, words};
+use crate::report::{number, words};
+use crate::table;
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -27,17 +26,13 @@ pub(super) const COLUMNS: &[&str] = &[
     "disk_flushes_per_commit",
 ];
 
-/// The numbers of commits in flight that the table shows. The CSV file has all loads.
-const LOADS: [f64; 3] = [1.0, 16.0, 256.0];
-const RECORD_SIZE: u64 = 256;
-
 const INTRODUCTION: &str = "\
-## Other systems
+## CPU time and fsyncs of other logs
 
 Every system has three nodes on this machine. Records have 256 bytes. Kafka has three replicas
 and `acks=all`; \"flushed\" means `flush.messages=1`. NATS has a JetStream stream with three
 replicas and `sync_interval: always`. `echo` is a server that only responds, without a disk and
-without other nodes. The [overview](README.md) has the main rows for one client, and the limits.
+without other nodes. These runs are short, so use [the comparison](comparison.md) for speed.
 Rows with librdkafka use that client in place of the load generator.\n\n";
 
 const OPEN: &str = "
@@ -49,7 +44,7 @@ load, and reports the 75th percentile in place of the median. Each of its rows f
 row of the same turns.\n\n";
 
 /// Writes the tables and plots.
-pub(super) fn write(out: &mut String, report: &Report<'_>, figures: &Figures) -> Written {
+pub(super) fn write(out: &mut String, figures: &Figures) -> Written {
     let rows = figures.of(Part::Compare);
     if rows.is_empty() {
         return Ok(());
@@ -64,7 +59,7 @@ pub(super) fn write(out: &mut String, report: &Report<'_>, figures: &Figures) ->
         "CPU s per million commits",
         "fsyncs per commit",
     ]);
-    for row in rows.iter().filter(|row| is_shown(row)) {
+    for row in rows.iter().filter(|row| row["loop"] == "closed") {
         *out += &table::line(&[
             number(row, "load", 0),
             words(row, "name").to_owned(),
@@ -75,7 +70,6 @@ pub(super) fn write(out: &mut String, report: &Report<'_>, figures: &Figures) ->
             number(row, "disk_flushes_per_commit", 2),
         ]);
     }
-    load_plots(out, report, rows)?;
     out.push_str(OPEN);
     *out += &table::header(&["commits/s", "system", "p50 us", "p99 us"]);
     for row in rows.iter().filter(|row| row["loop"] == "open") {
@@ -91,64 +85,6 @@ pub(super) fn write(out: &mut String, report: &Report<'_>, figures: &Figures) ->
         ]);
     }
     faster(out, rows)
-}
-
-fn is_shown(row: &Value) -> bool {
-    let is_in_overview = row["load"] == 1.0 && SYSTEMS.iter().any(|system| row["name"] == system.1);
-    let is_of_table =
-        !is_in_overview && row["loop"] == "closed" && row["record_size"] == RECORD_SIZE;
-    is_of_table && LOADS.iter().any(|load| row["load"] == *load)
-}
-
-fn load_plots(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written {
-    let small = rows.iter();
-    let small: Vec<&Value> = small
-        .filter(|row| row["loop"] == "closed" && row["record_size"] == RECORD_SIZE)
-        .collect();
-    out.push('\n');
-    for (key, what) in [("p50_us", "median"), ("p99_us", "99th percentile")] {
-        let words = Labels {
-            caption: &format!("latency by load, {what}, 256 bytes"),
-            x: "commits per second",
-            y: "microseconds",
-        };
-        let file = format!("load-{}", &key[..3]);
-        let lines = series(&small, "name", "commits_per_s", key);
-        draw(out, report, &file, &words, &lines)?;
-    }
-    let words = Labels {
-        caption: "latency by percentile, one client, 256 bytes",
-        x: "one commit in so many takes longer",
-        y: "microseconds",
-    };
-    let one = small.iter().filter(|row| row["load"] == 1.0);
-    let lines = one.map(|row| {
-        let points = [
-            (2.0, "p50_us"),
-            (4.0, "p75_us"),
-            (10.0, "p90_us"),
-            (100.0, "p99_us"),
-            (1e3, "p999_us"),
-            (1e4, "p9999_us"),
-        ];
-        let points = points.map(|(x, key)| Some((x, row[key].as_f64()?)));
-        let name = row["name"].as_str().unwrap_or_default().to_owned();
-        (name, points.into_iter().flatten().collect())
-    });
-    let lines: Vec<Series> = lines.collect();
-    draw(out, report, "percentiles", &words, &lines)
-}
-
-fn draw(
-    out: &mut String,
-    report: &Report<'_>,
-    file: &str,
-    words: &Labels<'_>,
-    lines: &[Series],
-) -> Written {
-    plot::lines(&report.file_path(file, "svg"), words, lines)?;
-    writeln!(out, "![{}]({})", words.caption, report.name(file, "svg"))?;
-    Ok(())
 }
 
 /// Returns whether `row` measures Quorate or one of the baselines (`echo` and `floor`).

@@ -1,7 +1,8 @@
 //! The page that compares pipelined Fetch with one Fetch at a time, by load and round-trip time.
 
-use crate::report::plot::{self, Labels, Series, distinct};
-use crate::report::{Report, number, table};
+use crate::plot::{self, Labels, Series, distinct};
+use crate::report::{Report, number};
+use crate::table;
 use serde_json::Value;
 use std::error::Error;
 use std::fmt::Write as _;
@@ -96,7 +97,7 @@ pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Result<String, Box<d
         ]);
         let picture = format!("pipeline-{ms}ms");
         let words = Labels {
-            caption: &format!("latency by load, with a round trip of {ms} ms"),
+            caption: &format!("Commit latency by offered load, with a round trip of {ms} ms"),
             x: "commits per second",
             y: "microseconds",
         };

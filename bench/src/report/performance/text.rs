@@ -1,8 +1,11 @@
 //! The page of the performance report.
 
-use super::{Figures, Part, Written, compared, costs};
-use crate::report::plot::{self, Labels, distinct};
-use crate::report::{Report, number, table, words};
+use super::{Figures, Part, Written, compared, costs, loops};
+use crate::latency::median;
+use crate::names::QUORATE;
+use crate::plot::{self, Labels, distinct};
+use crate::report::{Report, number, words};
+use crate::table;
 use serde_json::Value;
 use std::error::Error;
 use std::fmt::Write as _;
@@ -10,9 +13,10 @@ use std::fmt::Write as _;
 const INTRODUCTION: &str = "\
 # Performance
 
-This page has the details behind the [overview](README.md), which names machine and commit. A ratio
-compares figures of one run, in which both sides take turns. The files `performance-*.csv` have all
-figures.\n";
+This page shows where Quorate spends its time. [The comparison](comparison.md#method) names the
+machine and the commit. A ratio compares figures of one run, in which both sides take turns. The
+files `performance-*.csv` have all figures. Except in the sections on loops and on other logs, each
+voter is pinned to one CPU, as `quorate dev` does on a small machine.\n";
 
 const STAGES: &str = "
 ## Stages of a commit
@@ -47,15 +51,41 @@ clearly further from 1. Split loops and client loops share one CPU here.\n\n";
 pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Result<String, Box<dyn Error>> {
     let mut text = INTRODUCTION.to_owned();
     let out = &mut text;
+    floor(out, figures.of(Part::Floor));
+    loops::write(out, figures.of(Part::Loops));
     costs::write(out, figures);
     stages(out, figures.of(Part::Stages))?;
     writes(out, figures.of(Part::Writes));
-    compared::write(out, report, figures)?;
+    compared::write(out, figures)?;
     disturbed(out, figures.of(Part::Disturbed));
     timeline(out, report, figures.of(Part::Timeline))?;
     settings(out, figures.of(Part::Settings));
     flames(out, report)?;
     Ok(text)
+}
+
+fn floor(out: &mut String, rows: &[Value]) {
+    let p50s = |what: &str| -> Vec<f64> {
+        let own = rows.iter().filter(|row| row["what"] == what);
+        own.filter_map(|row| row["p50_us"].as_f64()).collect()
+    };
+    let is_sleep_faster = median(p50s("floor that sleeps")) < median(p50s("floor"));
+    let floor = if is_sleep_faster {
+        "floor that sleeps"
+    } else {
+        "floor"
+    };
+    let Some(way) = rows.iter().find(|row| row["what"] == floor) else {
+        return;
+    };
+    let ratios = std::iter::zip(p50s("commit"), p50s(floor)).map(|(commit, floor)| commit / floor);
+    *out += &format!(
+        "\n## The fastest floor\n\nA commit of one client takes {} times as long as the same disk \
+         and network work without a protocol,\nin the fastest way that `quorate-bench floor` \
+         finds ({}).\n",
+        table::median_and_range(ratios.collect(), 2),
+        words(way, "method")
+    );
 }
 
 fn stages(out: &mut String, rows: &[Value]) -> Written {
@@ -145,14 +175,14 @@ fn timeline(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written {
         .filter_map(|row| Some((seconds(row)?, row["event"].as_str()?.to_owned())))
         .collect();
     let words = Labels {
-        caption: "slowest commit of every 20 ms, one client, 4 KiB",
+        caption: "The slowest commit of every 20 ms, one client, 4 KiB",
         x: "seconds",
         y: "microseconds",
     };
-    plot::timeline(
+    plot::lines_over_time(
         &report.file_path("timeline", "svg"),
         &words,
-        &points,
+        &[(QUORATE.to_owned(), points)],
         &events,
     )?;
     writeln!(

@@ -1,6 +1,9 @@
-//! The front-page tables for modelled volumes and for librdkafka's default batching.
+//! The page about modelled volumes, large records and librdkafka's default batching.
 
-use crate::report::{Report, number, plot, table};
+use super::{Figures, Part};
+use crate::names::{ETCD, FLOOR, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE};
+use crate::report::{Report, number, words};
+use crate::{plot, table};
 use serde_json::Value;
 use std::error::Error;
 
@@ -16,7 +19,8 @@ pub(super) const COLUMNS: &[&str] = &[
     "traffic",
 ];
 
-/// The systems of the first page, as `quorate-bench volumes` names them.
+const NAMES: [&str; 6] = [FLOOR, QUORATE, ETCD, NATS, KAFKA, KAFKA_UNFLUSHED];
+/// The same systems, as `quorate-bench volumes` names them.
 const KEYS: [&str; 6] = [
     "floor",
     "quorate",
@@ -72,14 +76,35 @@ fn row_of<'a>(rows: &'a [Value], system: &str, load: &str) -> &'a Value {
     rows.iter().find(is_it).unwrap_or(&Value::Null)
 }
 
+pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Result<String, Box<dyn Error>> {
+    Ok(format!(
+        include_str!("volumes.txt"),
+        volumes = modelled(report, figures.of(Part::Volumes))?,
+        batches = batches(figures.of(Part::Batches), figures.of(Part::Volumes)),
+        large = large_records(figures.of(Part::Compare)),
+    ))
+}
+
+fn large_records(rows: &[Value]) -> String {
+    let mut text = table::header(&["system", "MB/s", "p99 us"]);
+    for row in rows
+        .iter()
+        .rev()
+        .filter(|row| row["record_size"] == 1_000_000)
+    {
+        text += &table::line(&[
+            words(row, "name"),
+            &number(row, "commits_per_s", 0),
+            &number(row, "p99_us", 0),
+        ]);
+    }
+    text
+}
+
 /// Draws the picture and returns the table.
-pub(super) fn modelled(
-    report: &Report<'_>,
-    names: [&str; 6],
-    rows: &[Value],
-) -> Result<String, Box<dyn Error>> {
+fn modelled(report: &Report<'_>, rows: &[Value]) -> Result<String, Box<dyn Error>> {
     let mut text = table::header(&[&["system"], &SHOWN.map(|shown| shown.0)[..]].concat());
-    for (name, system) in names.iter().zip(KEYS) {
+    for (name, system) in NAMES.iter().zip(KEYS) {
         let cells =
             SHOWN.map(|(_, load, key, digits)| number(row_of(rows, system, load), key, digits));
         text += &table::line(&[&[(*name).to_owned()], &cells[..]].concat());
@@ -89,13 +114,18 @@ pub(super) fn modelled(
         let figures = KEYS.map(|system| row_of(rows, system, load)[key].as_f64());
         (title, figures.to_vec())
     });
-    plot::bars(&report.file_path("volumes", "svg"), &names, &panels)?;
+    plot::bars(
+        &report.file_path("volumes", "svg"),
+        "Three nodes on modelled cloud volumes, 1 ms apart",
+        &NAMES,
+        &panels,
+    )?;
     Ok(text)
 }
 
-pub(super) fn batches(names: [&str; 6], shared: &[Value], modelled: &[Value]) -> String {
+fn batches(shared: &[Value], modelled: &[Value]) -> String {
     let mut text = table::header(&["records/s", "one disk", "modelled volumes"]);
-    for (name, system) in names.iter().zip(KEYS) {
+    for (name, system) in NAMES.iter().zip(KEYS) {
         let rows = [shared, modelled].map(|rows| row_of(rows, system, "batched"));
         if !rows.iter().all(|row| row.is_null()) {
             let [shared, modelled] = rows.map(|row| number(row, "commits_per_s", 0));

@@ -67,6 +67,21 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "Backup and restore",
         "needs a program: tests/quorum/embedded.rs has one",
     ),
+    (
+        "docs/benchmarks.md",
+        "Three hosts",
+        "needs hosts: bench/tests/long/hosts.rs starts them",
+    ),
+    (
+        "docs/benchmarks.md",
+        "A running quorum",
+        "needs quorate-bench: bench/tests/long/hosts.rs runs it",
+    ),
+    (
+        "docs/benchmarks.md",
+        "A flamegraph of a running node",
+        "needs perf",
+    ),
     ("docs/etcd.md", "etcd's API", ETCD),
     ("docs/etcd.md", "Run three members", ETCD),
     ("docs/etcd.md", "Backups", ETCD),

@@ -129,6 +129,11 @@ impl ModelDisk {
         self.device.medium().counts
     }
 
+    /// Changes the disk's speed until the next power cut.
+    pub fn set_speed(&self, speed: DiskSpeed) {
+        self.device.set_speed(speed);
+    }
+
     /// Makes the disk acknowledge flushes without persisting any data, until the next power cut.
     pub fn ignore_flushes(&self) {
         self.device.medium().ignores_flushes = true;

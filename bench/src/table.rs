@@ -1,19 +1,46 @@
 //! Stores result tables as CSV files and renders them as Markdown.
 
+use crate::key_calls::Outcome;
 use crate::latency::median;
 use crate::rounds::Rounds;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::error::Error;
 use std::path::Path;
 
 /// Writes the given `columns` of `rows` to a CSV file.
-pub(super) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Result<(), Box<dyn Error>> {
+pub(crate) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Result<(), Box<dyn Error>> {
     let mut file = csv::Writer::from_path(path)?;
     file.write_record(columns)?;
     for row in rows {
         file.write_record(columns.iter().map(|column| cell(&row[*column])))?;
     }
     Ok(file.flush()?)
+}
+
+/// Writes `rows` to a CSV file, with a column for each field.
+pub(crate) fn write_rows(path: &Path, rows: &[impl Serialize]) -> Outcome<()> {
+    let named = |error| format!("cannot write {}: {error}", path.display());
+    let mut file = csv::Writer::from_path(path).map_err(named)?;
+    rows.iter().try_for_each(|row| file.serialize(row))?;
+    Ok(file.flush()?)
+}
+
+/// Reads the rows of a CSV file. A missing file yields no rows.
+pub(crate) fn read_rows<T: DeserializeOwned>(path: &Path) -> Outcome<Vec<T>> {
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+    let rows = csv::Reader::from_path(path)?.into_deserialize();
+    let rows = rows.collect::<Result<_, _>>();
+    Ok(rows.map_err(|error| format!("{}: {error}. Measure it again", path.display()))?)
+}
+
+/// Formats `row[key]` with `digits` decimals, or as "-" if it is not a number.
+pub(crate) fn number(row: &Value, key: &str, digits: usize) -> String {
+    let value = row[key].as_f64();
+    value.map_or("-".into(), |value| format!("{value:.digits$}"))
 }
 
 fn cell(value: &Value) -> String {
@@ -26,7 +53,7 @@ fn cell(value: &Value) -> String {
 }
 
 /// Reads a CSV file into JSON objects. Empty cells become null, and a missing file yields no rows.
-pub(super) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
+pub(crate) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
     if !path.exists() {
         return Ok(Vec::new());
     }
@@ -40,10 +67,13 @@ pub(super) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
     Ok(rows)
 }
 
-pub(super) fn median_and_range(values: Vec<f64>, digits: usize) -> String {
+pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
+    values.retain(|value| value.is_finite());
     let lowest = values.iter().copied().fold(f64::INFINITY, f64::min);
     let highest = values.iter().copied().fold(0.0, f64::max);
-    let median = median(values).unwrap_or(f64::NAN);
+    let Some(median) = median(values) else {
+        return "-".to_owned();
+    };
     let step = 0.1_f64.powi(digits as i32);
     if highest > 0.0 && highest < step / 2.0 {
         return format!("below {step:.digits$}");
@@ -53,17 +83,13 @@ pub(super) fn median_and_range(values: Vec<f64>, digits: usize) -> String {
 
 /// Renders two tables: the ratios of the first system to each other system, and the absolute
 /// results.
-pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
-    let cell = |values: Vec<f64>, digits| match values.is_empty() {
-        true => "-".to_owned(),
-        false => median_and_range(values, digits),
-    };
+pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
     let mut ratios = header(&[&[&*format!("{} relative to", systems[0])], &systems[1..]].concat());
     let mut figures = header(&[&["figure"], systems].concat());
     for ours in all.0.iter().filter(|series| series.system == systems[0]) {
         let (mut relative, mut own) = (vec![ours.figure.clone()], vec![ours.figure.clone()]);
         for rounds in systems.iter().map(|system| all.of(system, &ours.figure)) {
-            relative.push(cell(
+            relative.push(median_and_range(
                 ours.rounds
                     .iter()
                     .zip(rounds)
@@ -71,7 +97,10 @@ pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
                     .collect(),
                 2,
             ));
-            own.push(cell(rounds.to_vec(), usize::from(ours.rounds[0] < 30.0)));
+            own.push(median_and_range(
+                rounds.to_vec(),
+                usize::from(ours.rounds[0] < 30.0),
+            ));
         }
         relative.remove(1);
         ratios += &line(&relative);
@@ -85,22 +114,24 @@ pub(super) fn compared(all: &Rounds, systems: &[&str]) -> String {
 }
 
 /// Formats a row's p50 and p99 latencies relative to the default settings.
-pub(super) fn ratios(row: Option<&Value>) -> String {
+pub(crate) fn ratios(row: Option<&Value>) -> String {
     let row = row.unwrap_or(&Value::Null);
-    let (p50, p99) = (
-        super::number(row, "p50_ratio", 2),
-        super::number(row, "p99_ratio", 2),
-    );
+    let (p50, p99) = (number(row, "p50_ratio", 2), number(row, "p99_ratio", 2));
     format!("{p50}, {p99}")
 }
 
+/// Formats a Markdown table whose first row has the headings.
+pub(crate) fn markdown(rows: &[Vec<String>]) -> String {
+    header(&rows[0]) + &String::from_iter(rows[1..].iter().map(|row| line(row)))
+}
+
 /// Formats the header and separator rows of a Markdown table.
-pub(super) fn header<T: AsRef<str>>(columns: &[T]) -> String {
+pub(crate) fn header<T: AsRef<str>>(columns: &[T]) -> String {
     line(columns) + "|" + &"---|".repeat(columns.len()) + "\n"
 }
 
 /// Formats one row of a Markdown table.
-pub(super) fn line<T: AsRef<str>>(cells: &[T]) -> String {
+pub(crate) fn line<T: AsRef<str>>(cells: &[T]) -> String {
     let cells = cells.iter().map(|cell| format!(" {} |", cell.as_ref()));
     format!("|{}\n", cells.collect::<String>())
 }

@@ -1,0 +1,180 @@
+//! Records profiles with `perf` and renders them as flamegraphs. This is also the `flamegraph`
+//! subcommand.
+
+use crate::key_calls::Outcome;
+use crate::sweep::parse_seconds;
+use inferno::collapse::Collapse;
+use inferno::collapse::perf::Folder;
+use inferno::flamegraph::{self, Options};
+use std::ffi::OsStr;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The sampling frequency in Hz. It is not a round number, to avoid sampling in lockstep with
+/// timers.
+const FREQUENCY: &str = "997";
+const SERVERS: [&str; 2] = ["quorate", "quorate-etcd"];
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Process id of the node. Default: the only `quorate` or `quorate-etcd` on this host
+    #[arg(long)]
+    pid: Option<u32>,
+    /// Duration of the recording. It takes up to 16 MB of temporary space per second and busy CPU
+    #[arg(long, default_value_t = 10.0, value_parser = parse_seconds)]
+    seconds: f64,
+    /// File to write
+    #[arg(long, default_value = "flamegraph.svg", value_name = "FILE")]
+    out: PathBuf,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    let (process, seconds) = (arguments.pid.map_or_else(only_node, Ok)?, arguments.seconds);
+    let name =
+        name_of(process).ok_or_else(|| format!("there is no process {process}. Correct --pid"))?;
+    eprintln!("recording {name} (process {process}) for {seconds} s");
+    let dir = std::path::absolute(&arguments.out)?.with_file_name("");
+    let stacks = profile_process(process, seconds, &dir)?;
+    render(
+        &stacks,
+        &format!("{name}, process {process}, {seconds} s"),
+        &arguments.out,
+    )?;
+    println!("{}", arguments.out.display());
+    Ok(())
+}
+
+fn name_of(process: u32) -> Option<String> {
+    Some(
+        fs::read_to_string(format!("/proc/{process}/comm"))
+            .ok()?
+            .trim_end()
+            .to_owned(),
+    )
+}
+
+fn only_node() -> Outcome<u32> {
+    let entries = fs::read_dir("/proc")?.flatten();
+    let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let is_node = |process: &u32| name_of(*process).is_some_and(|name| SERVERS.contains(&&*name));
+    match &Vec::from_iter(processes.filter(is_node))[..] {
+        [only] => Ok(*only),
+        [] => Err("no node runs on this host. For an embedded node, give --pid".into()),
+        all => {
+            Err(format!("several nodes run on this host: {all:?}. Choose one with --pid").into())
+        }
+    }
+}
+
+/// Profiles a run of this binary with `arguments`, and writes the flamegraph to `path`.
+pub(crate) fn draw(path: &Path, title: &str, arguments: &[&str], dir: &Path) -> Outcome<()> {
+    let own = std::env::current_exe()?;
+    let mut target = vec![OsStr::new("--"), own.as_os_str()];
+    target.extend(arguments.iter().map(OsStr::new));
+    target.extend([OsStr::new("--dir"), dir.as_os_str()]);
+    render(&profile(&target, dir)?, title, path)
+}
+
+/// Returns the folded stacks of a running process. The samples are kept in `dir` meanwhile.
+pub(crate) fn profile_process(process: u32, seconds: f64, dir: &Path) -> Outcome<String> {
+    profile(
+        &[
+            "-p",
+            &process.to_string(),
+            "--",
+            "sleep",
+            &seconds.to_string(),
+        ]
+        .map(OsStr::new),
+        dir,
+    )
+}
+
+fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
+    let scratch = tempfile::TempDir::with_prefix_in("quorate-bench-", dir)
+        .map_err(|error| format!("cannot write in {}: {error}", dir.display()))?;
+    let data = scratch.path().join("perf.data");
+    let mut record = Command::new("perf");
+    // The cache of build ids would keep a copy of each binary in the home directory.
+    record.args([
+        "record",
+        "--no-buildid-cache",
+        "--no-bpf-event",
+        "-F",
+        FREQUENCY,
+    ]);
+    output_of(
+        record
+            .args(["--call-graph", "dwarf,16384", "-o"])
+            .arg(&data)
+            .args(target),
+    )?;
+    let fields = ["-F", "comm,tid,time,event,ip,sym,dso"];
+    let samples = output_of(
+        Command::new("perf")
+            .args(["script", "--no-inline"])
+            .args(fields)
+            .arg("-i")
+            .arg(&data),
+    )?;
+    let samples = String::from_iter(
+        String::from_utf8_lossy(&samples)
+            .lines()
+            .filter_map(tidy_frame),
+    );
+    let mut folded = Vec::new();
+    Folder::default().collapse(samples.as_bytes(), &mut folded)?;
+    if folded.is_empty() {
+        return Err(
+            "perf took no sample, because the process was idle. Record it under load".into(),
+        );
+    }
+    Ok(String::from_utf8_lossy(&folded).into_owned())
+}
+
+/// Prepares a line of `perf script` for folding. Drops the frame that marks the end of the copied
+/// stack, and the directory of each binary, in which a space would hide the function's name.
+fn tidy_frame(line: &str) -> Option<String> {
+    match line.split_once(" (/") {
+        _ if line.trim_start().starts_with("ffffffffffffffff ") => None,
+        Some((frame, path)) => Some(format!(
+            "{frame} ({}\n",
+            path.rsplit('/').next()?.replace(' ', "")
+        )),
+        None => Some(format!("{line}\n")),
+    }
+}
+
+fn output_of(perf: &mut Command) -> Outcome<Vec<u8>> {
+    // Without this, perf may download debug information.
+    let output = perf
+        .env_remove("DEBUGINFOD_URLS")
+        .output()
+        .map_err(|error| match error.kind() {
+            ErrorKind::NotFound => "perf is not installed. Debian has it in linux-perf".to_owned(),
+            _ => format!("cannot run perf: {error}"),
+        })?;
+    if !output.status.success() {
+        let cause = String::from_utf8_lossy(&output.stderr);
+        let cause = Vec::from_iter(cause.lines().take(3)).join(" ");
+        return Err(format!(
+            "perf failed. It needs root, or kernel.perf_event_paranoid=1: {cause}"
+        )
+        .into());
+    }
+    Ok(output.stdout)
+}
+
+pub(crate) fn render(stacks: &str, title: &str, path: &Path) -> Outcome<()> {
+    let mut options = Options::default();
+    options.title = title.to_owned();
+    options.subtitle = Some("The width of a function is its share of the CPU time".to_owned());
+    options.deterministic = true;
+    options.min_width = 0.1;
+    let mut picture = Vec::new();
+    flamegraph::from_lines(&mut options, stacks.lines(), &mut picture)?;
+    Ok(fs::write(path, picture)
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))?)
+}

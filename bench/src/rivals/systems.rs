@@ -1,0 +1,262 @@
+//! Starts the compared systems, and pairs each with its clients.
+
+use super::{aeron, zookeeper};
+use crate::commit::Plan;
+use crate::default_quorum::DefaultQuorum;
+use crate::floor::{self, Engine};
+use crate::key_calls::Outcome;
+use crate::meter::Meter;
+use crate::names;
+use crate::processes::Processes;
+use crate::quorum::{Setup, TOPIC};
+use crate::site::Site;
+use crate::sweep::Subject;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+pub(super) enum System {
+    /// The disk and network work of a commit, without a protocol
+    Floor,
+    Quorate,
+    /// The build of Quorate that --baseline names
+    Baseline,
+    Aeron,
+    Nats,
+    /// Kafka, with and without an fsync
+    Kafka,
+    QuorateEtcd,
+    Etcd,
+    Zookeeper,
+}
+
+#[derive(clap::Args)]
+pub(super) struct Sources {
+    /// Directory in which `bench/peers/get` stored the other systems
+    #[arg(long, default_value = "target/peers")]
+    pub(super) peers_dir: PathBuf,
+    /// Directory for the data of all systems, on the disk to measure
+    #[arg(long, default_value = ".")]
+    pub(super) dir: PathBuf,
+    /// Program of the voters. Default: `quorate` beside this program, built if necessary
+    #[arg(long, value_name = "PATH")]
+    quorate: Option<PathBuf>,
+    /// Another build of `quorate`, such as the last release
+    #[arg(long, value_name = "PATH")]
+    baseline: Option<PathBuf>,
+}
+
+/// A log that clients reach with Kafka's protocol.
+pub(super) struct Topic {
+    pub(super) system: &'static str,
+    pub(super) servers: Vec<String>,
+    pub(super) name: &'static str,
+}
+
+/// The running systems. Dropping this value kills them and deletes their data.
+#[derive(Default)]
+pub(super) struct Running {
+    pub(super) subjects: Vec<Subject<'static>>,
+    pub(super) topics: Vec<Topic>,
+    nodes: Vec<Processes>,
+}
+
+type Started = Outcome<(Processes, Vec<Subject<'static>>)>;
+
+impl Running {
+    pub(super) fn start(
+        &mut self,
+        system: System,
+        sources: &Sources,
+        site: &Site,
+        java_warm_up_s: f64,
+    ) -> Outcome<()> {
+        eprintln!("starting and warming up {system:?}");
+        let (peers, dir) = (&sources.peers_dir, &sources.dir);
+        let (nodes, subjects) = match system {
+            System::Floor => (Processes::new(dir)?, floor_subjects(dir, site)),
+            System::Quorate => {
+                self.quorate(names::QUORATE, sources.quorate.as_deref(), dir, site)?
+            }
+            System::Baseline => {
+                let program = sources
+                    .baseline
+                    .as_ref()
+                    .ok_or("the baseline needs --baseline")?;
+                self.quorate(names::BASELINE, Some(program), dir, site)?
+            }
+            System::Aeron => aeron::start(peers, dir, site)?,
+            System::Zookeeper => zookeeper::start(peers, dir, site)?,
+            System::Nats | System::Kafka | System::QuorateEtcd | System::Etcd => {
+                self.peer(system, sources, site)?
+            }
+        };
+        let is_java = matches!(system, System::Aeron | System::Kafka | System::Zookeeper);
+        warm_up(
+            &subjects,
+            if is_java {
+                java_warm_up_s
+            } else {
+                java_warm_up_s / 10.0
+            },
+        )
+        .or_else(|error| nodes.cluster.fail(&error.to_string()))?;
+        for subject in subjects {
+            self.subjects.push(settling(subject, &nodes, dir)?);
+        }
+        self.nodes.push(nodes);
+        Ok(())
+    }
+
+    fn quorate(
+        &mut self,
+        system: &'static str,
+        program: Option<&Path>,
+        dir: &Path,
+        site: &Site,
+    ) -> Started {
+        let DefaultQuorum {
+            addresses,
+            processes,
+            ..
+        } = DefaultQuorum::start(&Setup {
+            volumes: &site.volumes,
+            ..Setup::new(program, dir)
+        })?;
+        self.topics.push(Topic {
+            system,
+            servers: addresses.servers(),
+            name: TOPIC,
+        });
+        Ok((
+            processes,
+            vec![Subject::new(system, move |plan| addresses.run(plan))],
+        ))
+    }
+
+    #[cfg(not(feature = "peers"))]
+    fn peer(&mut self, _: System, _: &Sources, _: &Site) -> Started {
+        Err(crate::compare::peers::NOT_BUILT.into())
+    }
+
+    #[cfg(feature = "peers")]
+    fn peer(&mut self, system: System, sources: &Sources, site: &Site) -> Started {
+        use crate::compare::peers::{etcd, grpc, nats};
+
+        let (peers, dir) = (&sources.peers_dir, &sources.dir);
+        let (name, program) = match system {
+            System::Kafka => return self.kafka(peers, dir, site),
+            System::Nats => {
+                return Ok((
+                    nats::start(peers, dir, site, &nats::LOG)?,
+                    vec![Subject::new(names::NATS, nats::run)],
+                ));
+            }
+            System::Etcd => (names::ETCD, crate::processes::peer_file(peers, "etcd")?),
+            _ => (
+                names::QUORATE_ETCD,
+                std::env::current_exe()?.with_file_name("quorate-etcd"),
+            ),
+        };
+        let nodes = Processes::new(dir)?;
+        let base_port = nodes.cluster.base_port();
+        let (nodes, endpoints) = etcd::start_program(&program, nodes, base_port, site)?;
+        grpc::wait_for_leader(&endpoints)?;
+        Ok((
+            nodes,
+            vec![Subject::new(name, move |plan| grpc::run(&endpoints, plan))],
+        ))
+    }
+
+    /// Starts Kafka. A broker handles one request of a connection at a time, so under load it needs
+    /// a client that combines records into batches.
+    #[cfg(feature = "peers")]
+    fn kafka(&mut self, peers: &Path, dir: &Path, site: &Site) -> Started {
+        use crate::commit::{leader, load};
+        use crate::compare::peers::{kafka, librdkafka};
+
+        let (nodes, servers) = kafka::start(peers, dir, site)?;
+        let mut subjects = Vec::new();
+        for (system, name, flush_messages) in [
+            (names::KAFKA, "flushed", Some("1")),
+            (names::KAFKA_UNFLUSHED, "unflushed", None),
+        ] {
+            librdkafka::create_topic(&servers, name, flush_messages)?;
+            self.topics.push(Topic {
+                system,
+                servers: servers.clone(),
+                name,
+            });
+            let for_lone = servers.clone();
+            let lone = move |plan: &Plan| {
+                load::run_through_elections(&|| leader::find(&for_lone, name), plan)
+            };
+            subjects.push(Subject::new(system, lone).variant("(generator)", Plan::is_lone));
+            for (requests, variant) in [(1, "(one batch)"), (5, "(five batches)")] {
+                let servers = servers.clone();
+                let run =
+                    move |plan: &Plan| librdkafka::run_with_limit(&servers, name, plan, requests);
+                let suits =
+                    |plan: &Plan| !plan.is_lone() && (plan.connections == 1 || plan.rate.is_some());
+                subjects.push(Subject::new(system, run).variant(variant, suits));
+            }
+        }
+        Ok((nodes, subjects))
+    }
+}
+
+fn floor_subjects(dir: &Path, site: &Site) -> Vec<Subject<'static>> {
+    let subject = |engine| {
+        let (dir, site) = (dir.to_owned(), site.clone());
+        Subject::new(names::FLOOR, move |plan| {
+            floor::run_plan(engine, &dir, &site, plan)
+        })
+    };
+    vec![
+        subject(Engine::Blocking).variant("(blocking)", Plan::is_lone),
+        subject(Engine::Ring).variant("(ring)", |plan| {
+            plan.connections == 1 || plan.rate.is_some()
+        }),
+    ]
+}
+
+/// Spends `seconds` on short runs of each kind. A JVM compiles its code again when the load
+/// changes, so the kinds take turns.
+fn warm_up(subjects: &[Subject<'_>], seconds: f64) -> Outcome<()> {
+    let plans = [
+        (1, None),
+        (16, None),
+        (1024, Some(2000.0)),
+        (1, None),
+        (256, None),
+    ]
+    .map(|(clients, rate)| Plan {
+        clients,
+        connections: 1,
+        rate,
+        warm_up: Duration::ZERO,
+        ..Plan::one_client(0.5)
+    });
+    let runs = plans
+        .iter()
+        .flat_map(|plan| subjects.iter().map(move |subject| (subject, plan)));
+    let runs = runs.filter(|(subject, plan)| (subject.suits)(plan)).cycle();
+    runs.take((2.0 * seconds) as usize)
+        .try_for_each(|(subject, plan)| (subject.run)(plan).map(drop))
+}
+
+/// Makes each run wait for the system's remaining writes, which would slow the next system down.
+/// That also fails if a node has ended.
+fn settling(subject: Subject<'static>, nodes: &Processes, dir: &Path) -> Outcome<Subject<'static>> {
+    let (ids, run) = (nodes.ids(), subject.run);
+    let (meter, dir) = (Meter::new(ids.clone(), dir)?, File::open(dir)?);
+    let run = Box::new(move |plan: &Plan| {
+        let latencies = run(plan)?;
+        crate::meter::resident_mib(&ids).map_err(|_| "a node has ended")?;
+        rustix::fs::syncfs(&dir)?;
+        meter.wait_until_idle()?;
+        Ok(latencies)
+    });
+    Ok(Subject { run, ..subject })
+}

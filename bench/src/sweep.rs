@@ -1,0 +1,238 @@
+//! The method that `rivals` and `hosts` share: running systems take turns under each load.
+//!
+//! Every load runs for several rounds, and the order of the systems is reversed in each round. All
+//! runs are kept, so that `summary` can give their median and range. Open loops rise in rate until
+//! each system has fallen behind.
+
+pub(crate) mod summary;
+
+use crate::commit::Plan;
+use crate::key_calls::Outcome;
+use crate::latency::{HistogramLog, Latencies, median};
+use clap::value_parser;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The most commits in flight in an open loop. Later commits wait, and that wait counts.
+pub(crate) const OPEN_LOOP_CLIENTS: usize = 4096;
+/// The rise in median latency over a system's lowest one at which it counts as saturated.
+const SATURATED_US: f64 = 50_000.0;
+const RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";
+
+#[derive(clap::Args, Clone)]
+pub(crate) struct Method {
+    /// Number of runs of each system under each load
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    pub(crate) rounds: u16,
+    /// Duration of one run, without its warm-up
+    #[arg(long, default_value_t = 2.0, value_parser = parse_seconds)]
+    pub(crate) seconds: f64,
+    /// Offered loads in commits per second. A system that falls behind skips the higher ones
+    #[arg(long, value_delimiter = ',', default_value = RATES)]
+    #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
+    pub(crate) rates: Vec<u32>,
+}
+
+pub(crate) fn parse_seconds(text: &str) -> Result<f64, &'static str> {
+    let seconds = text
+        .parse()
+        .ok()
+        .filter(|seconds| (0.01..=86_400.0).contains(seconds));
+    seconds.ok_or("give a number from 0.01 to 86400")
+}
+
+type Client<'a> = Box<dyn Fn(&Plan) -> Outcome<Latencies> + 'a>;
+
+/// A running system with one way to load it.
+pub(crate) struct Subject<'a> {
+    pub(crate) system: &'static str,
+    /// The name of this way, if the system has several. Summaries show the best one for each cell.
+    pub(crate) variant: &'static str,
+    /// Returns whether this way suits a load.
+    pub(crate) suits: fn(&Plan) -> bool,
+    pub(crate) run: Client<'a>,
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn new(
+        system: &'static str,
+        run: impl Fn(&Plan) -> Outcome<Latencies> + 'a,
+    ) -> Self {
+        Self {
+            system,
+            variant: "",
+            suits: |_| true,
+            run: Box::new(run),
+        }
+    }
+
+    pub(crate) fn variant(self, variant: &'static str, suits: fn(&Plan) -> bool) -> Self {
+        Self {
+            variant,
+            suits,
+            ..self
+        }
+    }
+}
+
+/// The result of one run. A percentile is `None` if the run had too few commits for it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Run {
+    pub(crate) system: String,
+    pub(crate) variant: String,
+    pub(crate) in_flight: usize,
+    pub(crate) connections: usize,
+    /// The offered commits per second of an open loop.
+    pub(crate) rate: Option<u32>,
+    pub(crate) round: u16,
+    pub(crate) seconds: f64,
+    /// The commits per second of a closed loop.
+    pub(crate) commits_per_s: Option<f64>,
+    pub(crate) p50_us: Option<f64>,
+    pub(crate) p99_us: Option<f64>,
+    pub(crate) p999_us: Option<f64>,
+}
+
+pub(crate) struct Sweep<'a> {
+    pub(crate) method: &'a Method,
+    pub(crate) histograms: HistogramLog,
+    pub(crate) runs: Vec<Run>,
+}
+
+impl<'a> Sweep<'a> {
+    pub(crate) fn new(method: &'a Method) -> Self {
+        Self {
+            method,
+            histograms: HistogramLog::new(),
+            runs: Vec::new(),
+        }
+    }
+
+    /// Measures a closed loop with `clients` commits in flight.
+    pub(crate) fn closed(
+        &mut self,
+        subjects: &[Subject<'_>],
+        clients: usize,
+        connections: usize,
+    ) -> Outcome<()> {
+        let plan = Plan {
+            clients,
+            connections,
+            ..self.plan()
+        };
+        self.measure(&Vec::from_iter(subjects), &plan).map(drop)
+    }
+
+    /// Measures open loops at rising rates.
+    pub(crate) fn open(&mut self, subjects: &[Subject<'_>], connections: usize) -> Outcome<()> {
+        let mut rates = self.method.rates.clone();
+        rates.sort_unstable();
+        rates.dedup();
+        // The subjects that still keep up, each with its lowest median latency.
+        let mut left = Vec::from_iter(subjects.iter().map(|subject| (subject, f64::MAX)));
+        for rate in rates {
+            let plan = Plan {
+                clients: OPEN_LOOP_CLIENTS,
+                connections,
+                rate: Some(rate.into()),
+                ..self.plan()
+            };
+            let subjects = Vec::from_iter(left.iter().map(|(subject, _)| *subject));
+            let mut medians = self.measure(&subjects, &plan)?.into_iter();
+            left.retain_mut(|(_, lowest)| {
+                medians.next().flatten().is_none_or(|p50| {
+                    *lowest = lowest.min(p50);
+                    p50 < *lowest + SATURATED_US
+                })
+            });
+        }
+        Ok(())
+    }
+
+    fn plan(&self) -> Plan {
+        let seconds = self.method.seconds;
+        Plan {
+            warm_up: Duration::from_secs_f64(seconds.min(0.25)),
+            ..Plan::one_client(seconds)
+        }
+    }
+
+    /// Runs all rounds of one load, and returns the median latency of each subject.
+    fn measure(&mut self, subjects: &[&Subject<'_>], plan: &Plan) -> Outcome<Vec<Option<f64>>> {
+        let mut order =
+            Vec::from_iter((0..subjects.len()).filter(|index| (subjects[*index].suits)(plan)));
+        let mut medians = vec![Vec::new(); subjects.len()];
+        for round in 1..=self.method.rounds {
+            for &index in &order {
+                let run = self.run_once(subjects[index], plan, round)?;
+                medians[index].extend(run.p50_us);
+                self.runs.push(run);
+            }
+            order.reverse();
+        }
+        Ok(medians.into_iter().map(median).collect())
+    }
+
+    fn run_once(&mut self, subject: &Subject<'_>, plan: &Plan, round: u16) -> Outcome<Run> {
+        let load = match plan.rate {
+            Some(rate) => format!("{rate} per second"),
+            None => format!("{} in flight on {}", plan.clients, plan.connections),
+        };
+        let name = format!("{} {}", subject.system, subject.variant);
+        let label = format!("{load}, round {round}, {}", name.trim_end());
+        let latencies = (subject.run)(plan).map_err(|error| format!("{label}: {error}"))?;
+        let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
+        eprintln!(
+            "{label}: {} commits, p50 {p50:.0} us, p99 {p99:.0} us",
+            latencies.count()
+        );
+        self.histograms.add(&label, plan.duration, &latencies)?;
+        let seconds = self.method.seconds;
+        Ok(Run {
+            system: subject.system.to_owned(),
+            variant: subject.variant.to_owned(),
+            in_flight: plan.clients,
+            connections: plan.connections,
+            rate: plan.rate.map(|rate| rate as u32),
+            round,
+            seconds,
+            commits_per_s: plan
+                .rate
+                .is_none()
+                .then(|| (latencies.count() as f64 / seconds).round()),
+            p50_us: latencies.known_quantile_us(0.5),
+            p99_us: latencies.known_quantile_us(0.99),
+            p999_us: latencies.known_quantile_us(0.999),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a system that takes 1 ms up to `capacity` commits per second, and 1 s above it.
+    fn limited(system: &'static str, capacity: f64) -> Subject<'static> {
+        Subject::new(system, move |plan| {
+            let mut latencies = Latencies::new();
+            let millis = if plan.rate > Some(capacity) { 1000 } else { 1 };
+            (0..2).for_each(|_| latencies.record(Duration::from_millis(millis)));
+            Ok(latencies)
+        })
+    }
+
+    #[test]
+    fn systems_alternate_and_leave_after_their_first_saturated_rate() {
+        let method = Method {
+            rounds: 2,
+            seconds: 1.0,
+            rates: vec![40, 30, 20, 10],
+        };
+        let mut sweep = Sweep::new(&method);
+        sweep
+            .open(&[limited("a", 10.0), limited("b", 20.0)], 1)
+            .unwrap();
+        let order = String::from_iter(sweep.runs.iter().map(|run| &*run.system));
+        assert_eq!(order, ["abba", "abba", "bb"].concat());
+    }
+}
