@@ -49,6 +49,10 @@ fn try_package(function: &str, name: &str) -> TestResult {
     let program = Path::new(QUORATE).with_file_name(name);
     let mut build = Command::new("sh");
     build.arg("-c").arg(match is_release() {
+        true if name == "quorate" => "$0/deb".to_owned(),
+        false if !program.with_file_name("quorate-bench").exists() => {
+            return skip("a build of quorate-bench");
+        }
         true => format!("$0/deb \"$($0/static {name})\""),
         false if program.exists() => format!("$0/deb '{}' .", program.display()),
         false => return skip(&format!("a build of {name}")),

@@ -51,6 +51,7 @@ debian() {
   $dpkg --install /quorate.deb
   chroot root test -s /lib/systemd/system/quorate.service -a -s /usr/share/man/man1/quorate.1.gz
   serve chroot root setpriv --reuid quorate --regid quorate --clear-groups /usr/bin/quorate
+  chroot root quorate-bench hosts --help
   echo '# edited' >> root$config
   $dpkg --install /quorate.deb
   grep -q edited root$config
