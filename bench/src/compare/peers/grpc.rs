@@ -210,7 +210,11 @@ pub(super) async fn leader(endpoints: &[String]) -> Result<&str, Failure> {
 pub(crate) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Failure> {
     let stream = TcpStream::connect(endpoint).await?;
     stream.set_nodelay(true)?;
-    let (requests, connection) = h2::client::handshake(stream).await?;
+    // With the default window, `h2` takes a thousand small responses at once for an attack.
+    let (requests, connection) = h2::client::Builder::new()
+        .initial_connection_window_size(16 << 20)
+        .handshake(stream)
+        .await?;
     spawn_local(async move {
         // A connection error also fails every request, so it is reported there.
         let _ = connection.await;

@@ -171,9 +171,10 @@ fn timeline(out: &mut String, report: &Report<'_>, rows: &[Value]) -> Written {
         .filter_map(|row| Some((seconds(row)?, row["slowest_us"].as_f64()?)))
         .collect();
     let events = rows.iter();
-    let events: Vec<(f64, String)> = events
+    let mut events: Vec<(f64, String)> = events
         .filter_map(|row| Some((seconds(row)?, row["event"].as_str()?.to_owned())))
         .collect();
+    events.sort_by(|a, b| a.0.total_cmp(&b.0));
     let words = Labels {
         caption: "The slowest commit of every 20 ms, one client, 4 KiB",
         x: "seconds",
