@@ -52,5 +52,7 @@ fn end_of_active_segment(dir: &Path) -> Option<Offset> {
     let mut last_writes = vec![0; mark.end_position.checked_sub(mark.durable_position)? as usize];
     read_full(&file, &mut last_writes, mark.durable_position).ok()?;
     let last_batch = batches(&last_writes).map_while(Result::ok).last();
-    Some(last_batch.map_or(mark.durable_offset, |(header, _)| header.end_offset()))
+    // The mark of a segment without writes has no offsets.
+    let durable = mark.durable_offset.max(base);
+    Some(last_batch.map_or(durable, |(header, _)| header.end_offset()))
 }
