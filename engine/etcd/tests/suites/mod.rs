@@ -42,10 +42,10 @@ const LONGEST: [&str; 11] = [
 /// concurrency they would miss their own deadlines.
 const TESTS_PER_CPU: usize = 4;
 
-/// Returns whether a test starts about a hundred `curl` processes at once. Each is in a session of
-/// its own, and together they keep the calls of any other test from the CPUs for seconds.
+/// Returns whether a test starts a hundred or a thousand `curl` processes at once, which keep the
+/// calls of any other test from the CPUs for seconds.
 fn saturates_machine(test: &str) -> bool {
-    test.starts_with("e2e/TestCurlV3_MaxStreams_") && test.ends_with("_Medium")
+    test.starts_with("e2e/TestCurlV3_MaxStreams") && !test.ends_with("_Small")
 }
 
 /// Returns whether a test matches a pattern, which is a full name or a prefix followed by `*`.
