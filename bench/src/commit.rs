@@ -92,7 +92,8 @@ pub(crate) struct Arguments {
 /// The workload and duration of one benchmark run.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// The key used for every record. A compacted log requires a key.
+    /// The key of every appended record, which a compacted log requires. Calls by key use it as the
+    /// prefix of their keys.
     pub(crate) key: Option<&'static [u8]>,
     /// The maximum number of commits in flight.
     pub(crate) clients: usize,
@@ -210,14 +211,19 @@ fn measure_quorum(
         Some(call) => library::run(client(), call, is_own, plan),
         None => load::run_through_elections(&find, plan),
     };
+    let histograms = RefCell::new(HistogramLog::new());
+    if let Some(path) = &arguments.histograms {
+        HistogramLog::check_path(path)?;
+    }
     if !is_own {
-        find()
-            .map_err(|error| format!("{error}. Check --bootstrap-server and --command-config"))?;
-        let key = existing::choose_key(client());
+        find().map_err(|error| format!("{error}. Check also --topic and --command-config"))?;
+        let key = match arguments.library {
+            Some(library::Call::ConditionalPut) => Some(existing::key_prefix()),
+            _ => existing::choose_key(client()),
+        };
         plans.iter_mut().for_each(|plan| plan.key = key);
         existing::announce(&plans, run)?;
     }
-    let histograms = RefCell::new(HistogramLog::new());
     let run_and_keep = |plan: &Plan| {
         let latencies = run(plan)?;
         if let Some(path) = &arguments.histograms {

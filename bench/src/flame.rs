@@ -8,7 +8,7 @@ use inferno::collapse::perf::Folder;
 use inferno::flamegraph::{self, Options};
 use std::ffi::OsStr;
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Seek};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -93,9 +93,9 @@ pub(crate) fn profile_process(process: u32, seconds: f64, dir: &Path) -> Outcome
 }
 
 fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
-    let scratch = tempfile::TempDir::with_prefix_in("quorate-bench-", dir)
+    // A file without a name leaves nothing behind, however this process ends.
+    let mut data = tempfile::tempfile_in(dir)
         .map_err(|error| format!("cannot write in {}: {error}", dir.display()))?;
-    let data = scratch.path().join("perf.data");
     let mut record = Command::new("perf");
     // The cache of build ids would keep a copy of each binary in the home directory.
     record.args([
@@ -105,20 +105,21 @@ fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
         "-F",
         FREQUENCY,
     ]);
-    output_of(
-        record
-            .args(["--call-graph", "dwarf,16384", "-o"])
-            .arg(&data)
-            .args(target),
-    )?;
-    let fields = ["-F", "comm,tid,time,event,ip,sym,dso"];
-    let samples = output_of(
-        Command::new("perf")
-            .args(["script", "--no-inline"])
-            .args(fields)
-            .arg("-i")
-            .arg(&data),
-    )?;
+    record
+        .args(["--call-graph", "dwarf,16384", "-o", "-"])
+        .args(target);
+    output_of(record.stdout(data.try_clone()?))?;
+    data.rewind()?;
+    let mut script = Command::new("perf");
+    script.args([
+        "script",
+        "--no-inline",
+        "-F",
+        "comm,tid,time,event,ip,sym,dso",
+        "-i",
+        "-",
+    ]);
+    let samples = output_of(script.stdin(data))?;
     let samples = String::from_iter(
         String::from_utf8_lossy(&samples)
             .lines()
@@ -158,7 +159,7 @@ fn output_of(perf: &mut Command) -> Outcome<Vec<u8>> {
         })?;
     if !output.status.success() {
         let cause = String::from_utf8_lossy(&output.stderr);
-        let cause = Vec::from_iter(cause.lines().take(3)).join(" ");
+        let cause = Vec::from_iter(cause.lines().take(2)).join(" ");
         return Err(format!(
             "perf failed. It needs root, or kernel.perf_event_paranoid=1: {cause}"
         )

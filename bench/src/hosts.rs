@@ -36,7 +36,7 @@ const FLAME_CLIENTS: usize = 64;
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Three hosts, each with an existing directory on the disk to measure. The first one leads
-    #[arg(required = true, num_args = 3, value_name = "HOST:DIR")]
+    #[arg(required = true, num_args = 3, action = clap::ArgAction::Set, value_name = "HOST:DIR")]
     targets: Vec<Target>,
     /// Command prefix that runs a program on a host and passes standard input on. The host takes
     /// the place of {host}, or else follows the prefix
@@ -74,7 +74,8 @@ const COMPARISONS: [Comparison; 2] = [
         file: "fetch",
         title: "Pipelined Fetch and the baseline pull",
         explanation: "A pipelined follower keeps four Fetch requests in flight. The baseline keeps \
-                      one, as Kafka does. By default, followers choose by the round trip.",
+                      one, as Kafka does. By default, a follower pipelines if its leader is \
+                      distant or the load is high.",
         sides: [
             ("Quorate, pipelined", "fetch.pipeline.depth=4"),
             ("Quorate, baseline pull", "fetch.pipeline.depth=1"),
@@ -148,7 +149,8 @@ impl Session<'_> {
         self.begin(2, "Quorate and the floor of these hosts");
         self.page.paragraph(
             "The floor does the disk and network work of a commit without any protocol. The \
-             distance between both lines is what Quorate adds.",
+             distance between both lines is what Quorate adds. For one client, the table shows the \
+             faster of two floors: with blocking calls, and with io_uring.",
         );
         let quorum = fleet.start_quorum(0, None)?;
         let subjects = [
@@ -307,20 +309,19 @@ impl Session<'_> {
             self.arguments
                 .set
                 .iter()
-                .map(|setting| format!(" and {setting}")),
+                .map(|setting| format!(", and for {setting}")),
         );
         self.page.paragraph(&format!(
             "Measured on {} with {}. The voters had the defaults of quorate start, except for a \
-             retention of {} MiB with conditions=off{changes}. The first host was made the leader.",
+             retention of {} MiB, which excludes conditional writes{changes}. The first host was \
+             made the leader.",
             time::UtcDateTime::now().date(),
             hosts[0].facts.version,
             fleet::RETENTION_BYTES >> 20
         ));
         self.page.paragraph(&format!(
-            "Each cell has the median and range of {rounds} runs of {seconds} s, in which both \
-             sides took turns. A dash means that a side had fallen behind at a lower load, or \
-             that a run had too few commits for the percentile. Under an offered load, latency \
-             counts from the time at which a commit was due."
+            "Runs for each figure: {rounds}, of {seconds} s each. The compared systems took turns. \
+             Under an offered load, latency counts from the time at which a commit was due."
         ));
         self.page.paragraph(
             "One thread on the machine that ran the command sent records of 256 bytes over one \

@@ -119,7 +119,9 @@ impl<S: Store> Owner<S> {
 pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outcome<Latencies> {
     let owners = stores.iter().cycle().take(plan.clients).map(|store| Owner {
         store: store.clone(),
-        key: new_key().into(),
+        key: [plan.key.unwrap_or_default(), new_key().as_bytes()]
+            .concat()
+            .into(),
         value: vec![b'v'; plan.record_size].into(),
         version: -1,
     });

@@ -89,6 +89,17 @@ impl HistogramLog {
         Ok(())
     }
 
+    /// Checks that `path` is writable, and leaves an existing file as it is.
+    pub(crate) fn check_path(path: &Path) -> Result<(), String> {
+        let opened = std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(path);
+        opened
+            .map(drop)
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
+    }
+
     pub(crate) fn save(&self, path: &Path) -> Result<(), String> {
         std::fs::write(path, &self.0)
             .map_err(|error| format!("cannot write {}: {error}", path.display()))

@@ -30,7 +30,9 @@ pub(crate) fn describe(dir: &Path) -> Result<String, Box<dyn Error>> {
         processor(),
         memory_gib().unwrap_or_default(),
         read("/proc/sys/kernel/osrelease").unwrap_or("unknown".into()),
-        check_data_dir(dir)?.fs_kind,
+        check_data_dir(dir).map_or("an unsupported file system".into(), |found| found
+            .fs_kind
+            .to_string()),
         queue("write_cache"),
         queue("fua"),
         queue("scheduler"),

@@ -110,7 +110,7 @@ enum Command {
     /// O_DIRECT and flush. The leader responds after any two flushes. The command tries several
     /// ways to wait and to place the processes, and reports the way with the lowest median.
     Floor(floor::Arguments),
-    /// Measure latency and rate of commits, by number of clients
+    /// Measure latency and rate of commits, on a running quorum or a new one
     ///
     /// Each client has one Produce (acks=all) with one record in flight, and the clients share a
     /// few connections. The command starts three voters, unless you name the servers of a quorum.

@@ -13,6 +13,7 @@ mod tools;
 mod zookeeper;
 
 use crate::key_calls::Outcome;
+use crate::latency::HistogramLog;
 use crate::site::Site;
 use crate::sweep::summary::Summary;
 use crate::sweep::{Method, Subject, Sweep};
@@ -67,6 +68,10 @@ enum Measure {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    // Fail now, and not after the run.
+    if let Some(path) = &arguments.histograms {
+        HistogramLog::check_path(path)?;
+    }
     let Arguments {
         systems,
         sources,

@@ -54,6 +54,10 @@ struct Interval {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    // Fail now, and not after the run.
+    if let Some(path) = &arguments.histograms {
+        HistogramLog::check_path(path)?;
+    }
     let quorum = DefaultQuorum::start(&arguments.home.setup())?;
     quorum.retain(arguments.retention)?;
     let plan = Plan {

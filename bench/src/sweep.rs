@@ -27,7 +27,8 @@ pub(crate) struct Method {
     /// Duration of one run, without its warm-up
     #[arg(long, default_value_t = 2.0, value_parser = parse_seconds)]
     pub(crate) seconds: f64,
-    /// Offered loads in commits per second. A system that falls behind skips the higher ones
+    /// Offered loads in commits per second. A system that falls behind skips the higher ones.
+    /// Closed loops with up to 1,024 commits in flight run in any case
     #[arg(long, value_delimiter = ',', default_value = RATES)]
     #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
     pub(crate) rates: Vec<u32>,
@@ -176,7 +177,11 @@ impl<'a> Sweep<'a> {
     fn run_once(&mut self, subject: &Subject<'_>, plan: &Plan, round: u16) -> Outcome<Run> {
         let load = match plan.rate {
             Some(rate) => format!("{rate} per second"),
-            None => format!("{} in flight on {}", plan.clients, plan.connections),
+            None if plan.connections == 1 => format!("{} in flight", plan.clients),
+            None => format!(
+                "{} in flight on {} connections",
+                plan.clients, plan.connections
+            ),
         };
         let name = format!("{} {}", subject.system, subject.variant);
         let label = format!("{load}, round {round}, {}", name.trim_end());
@@ -187,6 +192,9 @@ impl<'a> Sweep<'a> {
             latencies.count()
         );
         self.histograms.add(&label, plan.duration, &latencies)?;
+        if latencies.count() == 0 {
+            eprintln!("no commit began within that run. Raise --seconds");
+        }
         let seconds = self.method.seconds;
         Ok(Run {
             system: subject.system.to_owned(),
@@ -196,9 +204,7 @@ impl<'a> Sweep<'a> {
             rate: plan.rate.map(|rate| rate as u32),
             round,
             seconds,
-            commits_per_s: plan
-                .rate
-                .is_none()
+            commits_per_s: (plan.rate.is_none() && latencies.count() > 0)
                 .then(|| (latencies.count() as f64 / seconds).round()),
             p50_us: latencies.known_quantile_us(0.5),
             p99_us: latencies.known_quantile_us(0.99),

@@ -4,10 +4,12 @@ use super::{Plan, load};
 use crate::key_calls::{Outcome, block_on};
 use crate::latency::Latencies;
 use quorate_client::ClientBuilder;
+use std::io::IsTerminal;
 use std::time::Duration;
 
 const KEY: &str = "quorate-bench";
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(3);
+const TIME_TO_READ: Duration = Duration::from_secs(3);
 const PROBE: Duration = Duration::from_millis(200);
 
 /// Returns the key for all records, unless the log is known to accept records without one.
@@ -25,6 +27,13 @@ pub(super) fn choose_key(client: ClientBuilder) -> Option<&'static [u8]> {
     };
     eprintln!("{reason}, so all records get the key `{KEY}`.");
     Some(KEY.as_bytes())
+}
+
+/// Returns the prefix that keeps conditional puts away from the user's own keys.
+pub(super) fn key_prefix() -> &'static [u8] {
+    const PREFIX: &str = "quorate-bench/";
+    eprintln!("The run writes keys that begin with `{PREFIX}`, and leaves them there.");
+    PREFIX.as_bytes()
 }
 
 /// Prints how much `plans` will append. The rate of a closed loop comes from a short probe.
@@ -51,5 +60,8 @@ pub(super) fn announce(plans: &[Plan], run: impl Fn(&Plan) -> Outcome<Latencies>
         "This run appends about {records:.0} records, or {megabytes:.1} MB on each replica. \
          Consumers see them, and only retention or compaction removes them. Press Ctrl-C to stop."
     );
+    if std::io::stderr().is_terminal() {
+        std::thread::sleep(TIME_TO_READ);
+    }
     Ok(())
 }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 /// The maximum time to wait for the quorum to elect a leader.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+const WARN_AFTER: Duration = Duration::from_secs(2);
 /// The delay before the servers are asked for the leader again.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -38,22 +39,52 @@ pub(crate) fn find_with(
     topic: &str,
     security: &ClientSecurity,
 ) -> Result<Leader, Box<dyn Error>> {
-    let end = Instant::now() + TIMEOUT;
+    for server in servers {
+        split_address(server)?;
+    }
+    let start = Instant::now();
+    let mut has_warned = false;
     loop {
-        let mut last_error: Box<dyn Error> = "no server is given".into();
-        for server in servers {
-            match ask(server, topic, security)
-                .and_then(|response| leader_of(&response, topic, security))
-            {
-                Ok(leader) => return Ok(leader),
-                Err(error) => last_error = format!("{server}: {error}").into(),
-            }
+        let errors = match ask_all(servers, topic, security) {
+            Ok(leader) => return Ok(leader),
+            Err(errors) => errors.join("; "),
+        };
+        if start.elapsed() >= TIMEOUT {
+            return Err(format!(
+                "no leader found: {errors}. List all voters, and check that most run"
+            )
+            .into());
         }
-        if Instant::now() >= end {
-            return Err(format!("no leader found: {last_error}").into());
+        if start.elapsed() >= WARN_AFTER && !std::mem::replace(&mut has_warned, true) {
+            eprintln!("{errors}. Trying again for up to {TIMEOUT:?}");
         }
         thread::sleep(PAUSE);
     }
+}
+
+/// Asks all servers at once, so that one that hangs causes no delay. Returns the first leader that
+/// any of them names, or else the error of each.
+fn ask_all(
+    servers: &[String],
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<Leader, Vec<String>> {
+    let (sender, responses) = std::sync::mpsc::channel();
+    for server in servers {
+        let (server, topic) = (server.clone(), topic.to_owned());
+        let (sender, security) = (sender.clone(), security.clone());
+        thread::spawn(move || {
+            let leader = ask(&server, &topic, &security)
+                .and_then(|response| leader_of(&response, &topic, &security));
+            let _ = sender.send(leader.map_err(|error| format!("{server}: {error}")));
+        });
+    }
+    drop(sender);
+    let mut errors = Vec::new();
+    let leader = responses
+        .iter()
+        .find_map(|response| response.map_err(|error| errors.push(error)).ok());
+    leader.ok_or(errors)
 }
 
 /// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.

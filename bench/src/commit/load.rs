@@ -128,7 +128,7 @@ pub(crate) fn stream(
                     eprintln!("{}: {error}. Looking for the leader again", leader.address);
                 }
             }
-            outcome => return outcome,
+            outcome => return Ok(outcome.map_err(|error| format!("{}: {error}", leader.address))?),
         }
         // A new ring drops the completions of the old connections.
         load.ring = new_ring()?;
@@ -265,7 +265,7 @@ impl<'a> Load<'a> {
         let mut done = Vec::new();
         let mut last_sign = Instant::now();
         while !self.is_over() {
-            let timeout = Some(self.begin_due()?.min(silence_max));
+            let timeout = Some(self.begin_due()?.min(silence_max / 30));
             let wait = match spin.is_zero() {
                 true => Wait::Until { timeout },
                 false => Wait::Spin {

@@ -19,7 +19,7 @@ const TIMEOUT_MS: i32 = 30_000;
 /// The reason why a Produce response failed validation.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ResponseError {
-    #[error("the response to a Produce has error {0}")]
+    #[error("the response to a Produce has error {0}{advice}", advice = advice_for(*.0))]
     Refused(ErrorCode),
     #[error(
         "the response to a Produce has base offset {got}, although an earlier one on the same \
@@ -30,6 +30,14 @@ pub(crate) enum ResponseError {
     OtherPartition,
     #[error("the response belongs to another API than the request")]
     OtherApi,
+}
+
+fn advice_for(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED => ". Allow this user to WRITE to the topic",
+        ErrorCode::MESSAGE_TOO_LARGE => ". Lower --record-size",
+        _ => "",
+    }
 }
 
 /// A commit acknowledged by a Produce response.

@@ -4,7 +4,7 @@
 use crate::key_calls::Outcome;
 use crate::processes::output_of;
 use crate::{flame, machine};
-use quorate_testbed::Process;
+use quorate_testbed::{Process, poll_until};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,6 +13,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 /// The start of each response, which sets it apart from the output of login scripts.
@@ -63,8 +64,9 @@ pub(super) struct Facts {
     pub(super) ssh_address: Option<IpAddr>,
 }
 
-#[derive(Default)]
 struct Agent {
+    /// The thread that reads the requests, which ends with the input.
+    reader: JoinHandle<()>,
     voters: BTreeMap<u16, Process>,
     floor: Option<Process>,
     listeners: Vec<TcpListener>,
@@ -72,13 +74,18 @@ struct Agent {
 
 pub(crate) fn run() -> Outcome<()> {
     let (sender, lines) = channel();
-    std::thread::spawn(move || {
-        io::stdin()
+    let reader = thread::spawn(move || {
+        let _ = io::stdin()
             .lines()
             .map_while(Result::ok)
-            .try_for_each(|line| sender.send(line))
+            .try_for_each(|line| sender.send(line));
     });
-    let mut agent = Agent::default();
+    let mut agent = Agent {
+        reader,
+        voters: BTreeMap::new(),
+        floor: None,
+        listeners: Vec::new(),
+    };
     respond(Ok(String::new()))?;
     while let Ok(line) = lines.recv_timeout(SILENCE_MAX) {
         if !line.is_empty() {
@@ -117,7 +124,7 @@ impl Agent {
             Request::Listen(addresses) => self.listen(&addresses)?,
             Request::Connect(addresses) => connect_to_all(&addresses)?,
             Request::StartFloor(arguments) => self.start_floor(&arguments)?,
-            Request::Run(arguments) => return output_of(quorate().args(arguments)),
+            Request::Run(arguments) => self.run_command(&arguments)?,
             Request::StartVoter { slot, arguments } => {
                 let mut command = quorate();
                 command.args(arguments).arg(format!("--dir=voter-{slot}"));
@@ -142,6 +149,24 @@ impl Agent {
         Ok(String::new())
     }
 
+    /// Runs `quorate`, but does not let its retries delay the cleanup.
+    fn run_command(&self, arguments: &[String]) -> Outcome<()> {
+        const LOG: &str = "command.log";
+        let mut command = Process::spawn(
+            quorate()
+                .args(arguments)
+                .stdout(Stdio::null())
+                .stderr(File::create(LOG)?),
+        )?;
+        poll_until(SILENCE_MAX, || {
+            (command.has_exited() || self.reader.is_finished()).then_some(())
+        });
+        match command.try_wait()? {
+            Some(status) if status.success() => Ok(()),
+            _ => Err(fs::read_to_string(LOG)?.trim().into()),
+        }
+    }
+
     fn listen(&mut self, addresses: &[SocketAddr]) -> Outcome<()> {
         self.listeners.clear();
         for address in addresses {
@@ -158,7 +183,10 @@ impl Agent {
     fn start_floor(&mut self, arguments: &[String]) -> Outcome<()> {
         self.floor = None;
         let mut command = Command::new("./quorate-bench");
-        command.args(["floor-member", "--dir=."]).args(arguments);
+        command
+            .args(["floor-member", "--dir"])
+            .arg(std::env::current_dir()?)
+            .args(arguments);
         let member = self.floor.insert(Process::spawn(
             command.stdin(Stdio::null()).stdout(Stdio::piped()),
         )?);

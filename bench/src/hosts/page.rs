@@ -19,7 +19,8 @@ th, td { border-bottom: 1px solid #ccc; padding: .25em 1.5em .25em 0; text-align
 .failure { background: #fde7e7; padding: 1em; white-space: pre-wrap; }
 </style>
 <h1>Quorate on three hosts</h1>
-<p>Each figure is a median, followed by the range of all runs.</p>
+<p>Each figure is a median. If its runs differed, their range follows. A dash or a missing point
+means that the load was out of reach, or that a run had too few commits for that percentile.</p>
 "#;
 
 pub(super) struct Page {

@@ -79,12 +79,14 @@ impl Remote {
                 .map_err(|error| format!("{error}. {advice}"))
         };
         let scratch = expect(&format!(
-            "Check that `{prefix}` reaches it, and that {dir} is writable"
+            "Check that `{prefix}` reaches it and passes standard input on, and that {dir} is \
+             writable"
         ))?;
         eprintln!("{host}: working in {scratch}");
         let advice = [
-            "Check its free space",
-            "Check that it can run these binaries. Those of packaging/static need no library",
+            "Check its free space, and that --via allocates no terminal",
+            "Check that the mount has no noexec, and that the host can run these binaries. Those \
+             of packaging/static need no library",
         ];
         for (binary, advice) in binaries.into_iter().zip(advice) {
             link.send(Input::Bytes(binary));
@@ -132,11 +134,13 @@ fn script(dir: &str, [quorate_bytes, bench_bytes]: [usize; 2]) -> Outcome<String
         Some(rest) => format!("\"$HOME\"{}", shlex::try_quote(rest)?),
         None => shlex::try_quote(dir)?.into_owned(),
     };
+    // mktemp replaces these letters.
+    let random = "X".repeat(6);
     Ok(format!(
         r#"{{
 trap '' HUP INT PIPE TERM
 cd -- {dir} || exit
-scratch=$(mktemp -d "$PWD/quorate-bench.XXXXXX") || exit
+scratch=$(mktemp -d "$PWD/quorate-bench.{random}") || exit
 trap 'cd / && rm -rf "$scratch"' EXIT
 cd "$scratch" || exit
 receive() {{

@@ -79,7 +79,7 @@ fn commit_logs_in_to_a_compacted_log_and_announces_its_size() {
         format!("--bootstrap-server=127.0.0.1:{port}"),
         format!(
             "--command-config={}",
-            dir.join("client.properties").display()
+            dir.join("certs/client.properties").display()
         ),
     ];
     succeeds(
@@ -104,5 +104,18 @@ fn commit_logs_in_to_a_compacted_log_and_announces_its_size() {
         "{said}"
     );
     commit("--library=append");
+
+    succeeds(
+        quorate()
+            .args(["put", "key-00000000", "precious"])
+            .args(&access),
+    );
+    commit("--library=conditional-put");
+    let kept = quorate()
+        .args(["get", "key-00000000"])
+        .args(&access)
+        .output()
+        .unwrap();
+    assert_eq!(kept.stdout.trim_ascii(), b"precious");
     cluster.stop(0).unwrap();
 }

@@ -71,7 +71,8 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<Value> {
         "--rounds=1 --seconds=0.3 --warmup-seconds=2 --records=3000",
     );
     let words = arguments(part).split(' ').chain(quick.split_whitespace());
-    report.measure(&Vec::from_iter(words.chain([&*peers, &histograms])))
+    let histograms = (part.columns() == RUN_COLUMNS).then_some(&*histograms);
+    report.measure(&Vec::from_iter(words.chain([&*peers]).chain(histograms)))
 }
 
 pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) -> Written {

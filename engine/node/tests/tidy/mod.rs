@@ -59,6 +59,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "start",
             "loops",
             "link",
+            "durable",
             "machine",
             "process",
             "thread_group",
