@@ -73,6 +73,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let generate = move || {
         let (mut latencies, mut end) = (Latencies::new(), None);
         let outcome = load::stream(&|| addresses.leader(), &plan, &mut |commit| {
+            if !commit.is_measured {
+                return;
+            }
             let end = end.get_or_insert(commit.start + length);
             while commit.start >= *end {
                 *end += length;

@@ -73,7 +73,7 @@ struct Load<'a> {
     /// The schedule of an open-loop load, or `None` for a closed loop.
     schedule: Option<Schedule>,
     window: Window,
-    /// The callback for each commit of the measurement interval.
+    /// The callback for each commit, including those of the warm-up.
     on_commit: &'a mut dyn FnMut(Commit),
     last_commit: Instant,
 }
@@ -85,6 +85,8 @@ pub(crate) struct Commit {
     /// The time at which the commit started, or was scheduled to start in an open loop.
     pub(crate) start: Instant,
     pub(crate) latency: Duration,
+    /// Whether the commit started within the measurement interval, and not in the warm-up.
+    pub(crate) is_measured: bool,
 }
 
 /// Runs `plan` against the leader and returns the latencies of the commits started after the
@@ -109,10 +111,11 @@ pub(crate) fn run_through_elections(
     let mut commits = Vec::new();
     stream(find, plan, &mut |commit| commits.push(commit))?;
     check_unique_offsets(&mut commits)?;
+    commits.retain(|commit| commit.is_measured);
     Ok(latencies_of(&commits))
 }
 
-/// Runs `plan` through any elections, and reports each commit that was started after the warm-up.
+/// Runs `plan` through any elections, and reports each commit, including those of the warm-up.
 pub(crate) fn stream(
     find: FindLeader<'_>,
     plan: &Plan,
@@ -163,6 +166,7 @@ pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<d
     let mut commits = Vec::new();
     Load::new(plan, &mut |commit| commits.push(commit))?.run(leader, TIMEOUT)?;
     check_unique_offsets(&mut commits)?;
+    commits.retain(|commit| commit.is_measured);
     Ok(commits)
 }
 
@@ -393,13 +397,12 @@ impl<'a> Load<'a> {
         let start = self.started.get_mut(done.client).and_then(Option::take);
         let start = start.ok_or("a response for a client without a pending request")?;
         self.last_commit = now;
-        if (self.window.start..self.window.end).contains(&start) {
-            (self.on_commit)(Commit {
-                base_offset: done.base_offset,
-                start,
-                latency: now - start,
-            });
-        }
+        (self.on_commit)(Commit {
+            base_offset: done.base_offset,
+            start,
+            latency: now - start,
+            is_measured: (self.window.start..self.window.end).contains(&start),
+        });
         self.on_client_idle(done.client, now)
     }
 
