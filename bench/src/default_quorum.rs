@@ -20,7 +20,7 @@ impl Addresses {
         self.0.iter().map(SocketAddr::to_string).collect()
     }
 
-    fn peer(&self, index: usize) -> SocketAddr {
+    pub(crate) fn peer(&self, index: usize) -> SocketAddr {
         SocketAddr::new(self.0[index].ip(), self.0[index].port() + 1)
     }
 

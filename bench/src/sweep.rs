@@ -67,6 +67,13 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Returns the name of the system, followed by that of the variant if there is one.
+    pub(crate) fn name(&self) -> String {
+        format!("{} {}", self.system, self.variant)
+            .trim_end()
+            .to_owned()
+    }
+
     pub(crate) fn variant(self, variant: &'static str, suits: fn(&Plan) -> bool) -> Self {
         Self {
             variant,
@@ -183,8 +190,7 @@ impl<'a> Sweep<'a> {
                 plan.clients, plan.connections
             ),
         };
-        let name = format!("{} {}", subject.system, subject.variant);
-        let label = format!("{load}, round {round}, {}", name.trim_end());
+        let label = format!("{load}, round {round}, {}", subject.name());
         let latencies = (subject.run)(plan).map_err(|error| format!("{label}: {error}"))?;
         let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
         eprintln!(

@@ -148,7 +148,7 @@ impl ScratchQuorum<'_> {
     pub(super) fn start(&self, index: usize) -> Outcome<()> {
         let (host, client) = (&self.fleet.hosts[index], self.addresses.0[index]);
         // The ring of a killed voter keeps its listeners open for a moment.
-        let peer = self.fleet.address(index, 2 * self.slot + 1);
+        let peer = self.addresses.peer(index);
         self.fleet
             .retry(host, &Request::Listen(vec![client, peer]))?;
         host.ask(&Request::Listen(Vec::new()))?;

@@ -72,9 +72,7 @@ pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<
             let slowed_ms = fastest_ms(&[0, 1])?
                 .min(fastest_ms(&[0, 2])?)
                 .min(fastest_ms(&[1, 2])?);
-            let system = format!("{} {}", subject.system, subject.variant)
-                .trim_end()
-                .to_owned();
+            let system = subject.name();
             output::print_line(
                 json,
                 format!(

@@ -68,7 +68,7 @@ fn held(report: &Report<'_>, parts: &Parts) -> String {
         "watch delay: p99 ms",
         "memory: MiB",
         "snapshot cycles",
-        "disk bytes for each written byte",
+        DISK_RATIO,
     ]);
     let mut plots = String::new();
     for system in SYSTEMS {
