@@ -72,6 +72,8 @@ pub struct Applier<S> {
     /// The range of offsets without records at the end of the most recently loaded snapshot.
     unused: Range<Offset>,
     has_failed: bool,
+    /// The function to call between the steps of a snapshot load.
+    pause: Option<Box<dyn FnMut() + Send>>,
 }
 
 impl<S: StateMachine> Applier<S> {
@@ -86,9 +88,17 @@ impl<S: StateMachine> Applier<S> {
             running: ("", next),
             unused: Offset(0)..Offset(0),
             has_failed: false,
+            pause: None,
         };
         applier.reach(next);
         applier
+    }
+
+    /// Makes the applier call `pause` between the small steps in which it loads a snapshot.
+    #[must_use]
+    pub fn pausing_loads_with(mut self, pause: impl FnMut() + Send + 'static) -> Self {
+        self.pause = Some(Box::new(pause));
+        self
     }
 
     /// Returns a handle through which other threads can read the node's status and applied offset.
@@ -138,7 +148,11 @@ impl<S: StateMachine> Applier<S> {
             Step::Status(status) => self.deliver_status(*status),
             Step::Save(version) => return Ok(Some(self.take_view(version))),
             Step::Load(path, info) => {
-                let loaded = read_state(disk, &path, &info, |reader| self.load(&info, reader));
+                let mut pause = self.pause.take().unwrap_or_else(|| Box::new(|| ()));
+                let loaded = read_state(disk, &path, &info, &mut pause, |reader| {
+                    self.load(&info, reader)
+                });
+                self.pause = Some(pause);
                 let with_path = |error| io::Error::other(format!("{}: {error}", path.display()));
                 let report = loaded.unwrap_or_else(|error| Ok(Report::Unreadable(error)));
                 return report.map(Some).map_err(with_path);

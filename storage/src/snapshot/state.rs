@@ -14,6 +14,9 @@ use std::{fmt, mem};
 
 const PIECE_BYTES: usize = 1024 * 1024;
 
+/// The number of bytes that are hashed or loaded between two pauses.
+const STEP_BYTES: usize = 64 * 1024;
+
 type Save = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
 /// A point-in-time view of a state machine, waiting to be serialized.
@@ -107,11 +110,28 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for Pieces<F, E> {
     }
 }
 
+/// Calls a function after every [`STEP_BYTES`] of progress.
+struct Steps<'a> {
+    pause: &'a mut dyn FnMut(),
+    bytes: usize,
+}
+
+impl Steps<'_> {
+    fn advance(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        if self.bytes >= STEP_BYTES {
+            self.bytes = 0;
+            (self.pause)();
+        }
+    }
+}
+
 /// Reads a snapshot for a state machine: first the bytes of its state, then the batches.
 #[doc(hidden)]
 pub struct StateReader<'a> {
     /// A callback that reads the next batch into the buffer, leaving it empty at the end.
     scan: &'a mut dyn FnMut(&mut Vec<u8>) -> io::Result<()>,
+    steps: Steps<'a>,
     /// The hashes of the state.
     pub digest: StateDigest,
     piece: io::Cursor<Vec<u8>>,
@@ -136,8 +156,12 @@ impl StateReader<'_> {
     fn next_piece(&mut self) -> io::Result<bool> {
         if !self.is_ahead {
             (self.scan)(&mut self.batch)?;
+            self.steps.advance(self.batch.len());
             match StateBatch::decode(&self.batch) {
-                Some(StateBatch::Piece(bytes)) => self.piece = io::Cursor::new(bytes.to_vec()),
+                Some(StateBatch::Piece(bytes)) => {
+                    bytes.clone_into(self.piece.get_mut());
+                    self.piece.set_position(0);
+                }
                 _ => self.is_ahead = true,
             }
         }
@@ -149,6 +173,7 @@ impl Read for StateReader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         loop {
             let count = self.piece.read(out)?;
+            self.steps.advance(count);
             if count > 0 || out.is_empty() || !self.next_piece()? {
                 return Ok(count);
             }
@@ -157,7 +182,7 @@ impl Read for StateReader<'_> {
 }
 
 /// Validates the whole snapshot, then calls `load`, so that corrupt data never reaches a state
-/// machine.
+/// machine. Both passes call `pause` after each small step.
 ///
 /// # Errors
 /// Fails without calling `load` if validation fails.
@@ -166,6 +191,7 @@ pub fn read_state<D: Disk, T>(
     disk: &D,
     path: &Path,
     info: &SnapshotInfo,
+    pause: &mut dyn FnMut(),
     load: impl FnOnce(&mut StateReader<'_>) -> T,
 ) -> Result<T, StorageError> {
     let file = disk
@@ -173,14 +199,19 @@ pub fn read_state<D: Disk, T>(
         .during(Operation::Open, path)?;
     let begin = || SnapshotScanner::of_records(&file, info).during(Operation::Read, path);
     let (mut scanner, mut digester) = (begin()?, Digester::default());
+    let mut steps = Steps { pause, bytes: 0 };
     loop {
         let position = scanner.position();
         let failed = |error| StorageError::new(Operation::Read, path, position, cause(error));
         let Some(batch) = scanner.next().map_err(failed)? else {
             break;
         };
+        steps.advance(batch.bytes.len());
         if let Some(StateBatch::Piece(bytes)) = StateBatch::decode(batch.bytes) {
-            digester.add(bytes);
+            for step in bytes.chunks(STEP_BYTES) {
+                digester.add(step);
+                steps.advance(step.len());
+            }
         }
     }
     let mut scanner = begin()?;
@@ -195,6 +226,7 @@ pub fn read_state<D: Disk, T>(
             );
             Ok(())
         },
+        steps,
         digest: digester.finish(),
         piece: io::Cursor::default(),
         batch: Vec::new(),

@@ -5,6 +5,7 @@
 //! most half of the thread's time while other work is waiting.
 #![allow(clippy::disallowed_methods)] // this thread times the state
 
+use super::cpu_share::CpuShare;
 use crate::link::Link;
 use crate::thread_group;
 use quorate_state::StateMachine;
@@ -34,8 +35,9 @@ pub(super) fn run<S: StateMachine>(
     link: &Link,
 ) {
     let now = Instant::now();
+    let mut share = CpuShare::new();
     let mut worker = Worker {
-        applier,
+        applier: applier.pausing_loads_with(move || share.give_way()),
         link,
         unreported_bytes: 0,
         now,

@@ -1,0 +1,60 @@
+//! Lets a long computation share its CPU with the event loops.
+//!
+//! Loading a snapshot keeps the apply thread busy for seconds. A loop that wakes on the same CPU
+//! would wait for the end of the kernel's time slice, which takes longer than a whole commit. The
+//! apply thread cannot lower its priority instead, because it could never raise it again.
+#![allow(clippy::disallowed_methods)] // measures how long a yield takes
+
+use std::time::{Duration, Instant};
+
+/// The most unused waiting time that the computation saves up for later yields.
+const CREDIT_MAX: Duration = Duration::from_millis(50);
+
+/// Yields the CPU between the steps of a computation, but for at most half of the time, so that
+/// other busy processes cannot starve it.
+pub(super) struct CpuShare {
+    /// The earliest time of the next yield.
+    due: Instant,
+}
+
+impl CpuShare {
+    pub(super) fn new() -> Self {
+        Self {
+            due: Instant::now(),
+        }
+    }
+
+    pub(super) fn give_way(&mut self) {
+        let began = Instant::now();
+        if self.due <= began {
+            std::thread::yield_now();
+            self.charge(began, began.elapsed());
+        }
+    }
+
+    fn charge(&mut self, began: Instant, waited: Duration) {
+        let earliest = began.checked_sub(CREDIT_MAX).unwrap_or(began);
+        self.due = self.due.max(earliest) + 2 * waited;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_cpu_at_most_doubles_the_time_of_the_work() {
+        let (step, time_slice) = (Duration::from_micros(100), Duration::from_millis(3));
+        let mut share = CpuShare::new();
+        let start = share.due + Duration::from_secs(60);
+        let mut now = start;
+        for _ in 0..10_000 {
+            now += step;
+            if share.due <= now {
+                share.charge(now, time_slice);
+                now += time_slice;
+            }
+        }
+        assert!((2000..2100).contains(&(now - start).as_millis()));
+    }
+}
