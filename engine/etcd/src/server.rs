@@ -47,4 +47,5 @@ mod source;
 mod table;
 pub mod tokens;
 mod voters;
+pub mod waiting;
 mod watch;

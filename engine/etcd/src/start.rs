@@ -34,11 +34,11 @@ mod witness;
 mod yaml;
 
 use crate::api::messages::MemberInfo;
-use crate::server::background;
 use crate::server::listener::Server;
 use crate::server::member::{Member, Place};
 use crate::server::members::listed;
 use crate::server::registration::Departure;
+use crate::server::{background, waiting};
 use crate::state::ids::member_id;
 use crate::state::machine::Machine;
 use flags::Flags;
@@ -159,6 +159,7 @@ async fn serve(
             biased;
             () = std::future::ready(()), if is_forced => None,
             members = copies::cluster_to_rejoin(dir, &setup.config, &cluster) => members?,
+            never = waiting::answer_probes(&ports) => match never {},
             () = &mut signalled => return Ok(Next::End),
         };
         if let Some(members) = members {
@@ -180,6 +181,7 @@ async fn serve(
     if cluster.is_first_start && cluster.first.joins {
         let (id, due) = tokio::select! {
             found = joining::find_id(&setup.config, &cluster) => found?,
+            never = waiting::answer_probes(&ports) => match never {},
             () = &mut signalled => return Ok(Next::End),
         };
         (cluster.first.id, cluster.id) = (id, id.unwrap_or(cluster.id));

@@ -106,6 +106,16 @@ impl Acceptor {
         Ok(acceptor)
     }
 
+    /// Performs the TLS handshake for a single HTTP/1.1 request. Returns `None` if it fails.
+    pub(super) async fn accept_http1(&self, stream: Box<dyn Stream>) -> Option<Box<dyn Stream>> {
+        let mut config = Arc::clone(&self.current.borrow().config);
+        Arc::make_mut(&mut config)
+            .alpn_protocols
+            .retain(|name| name != b"h2");
+        let stream = TlsAcceptor::from(config).accept(stream).await.ok()?;
+        Some(Box::new(stream))
+    }
+
     /// Performs the TLS handshake with a client. Returns `None` if it fails.
     pub(super) async fn accept(
         &self,

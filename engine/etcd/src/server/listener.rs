@@ -36,6 +36,20 @@ pub struct Schemes {
     pub tls: Option<(Arc<Acceptor>, Apis)>,
 }
 
+impl Schemes {
+    /// Removes the plaintext scheme if the client starts a TLS handshake on a port that has both.
+    /// Returns `None` if that client sends nothing.
+    pub(super) async fn chosen_by(mut self, stream: &Accepted) -> Option<Self> {
+        if self.plain.is_some()
+            && self.tls.is_some()
+            && timeout(FIRST_REQUEST, stream.first_byte()).await.ok()?? == TLS_HANDSHAKE
+        {
+            self.plain = None;
+        }
+        Some(self)
+    }
+}
+
 /// The server state shared by all client ports.
 pub struct Server {
     member: Arc<Member>,
@@ -86,14 +100,10 @@ impl Server {
         .await;
     }
 
-    async fn negotiate(&self, stream: Accepted, client: SocketAddr, mut schemes: Schemes) {
-        if schemes.plain.is_some() && schemes.tls.is_some() {
-            match timeout(FIRST_REQUEST, stream.first_byte()).await {
-                Ok(Some(TLS_HANDSHAKE)) => schemes.plain = None,
-                Ok(Some(_)) => {}
-                _ => return,
-            }
-        }
+    async fn negotiate(&self, stream: Accepted, client: SocketAddr, schemes: Schemes) {
+        let Some(schemes) = schemes.chosen_by(&stream).await else {
+            return;
+        };
         if let Some(apis) = schemes.plain {
             self.serve(stream.boxed(), client, apis, None).await;
         } else if let Some((tls, apis)) = schemes.tls

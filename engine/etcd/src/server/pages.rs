@@ -11,8 +11,11 @@ use serde_json::json;
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4";
+const METRICS_WHILE_WAITING: &str =
+    "# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n";
 
-pub async fn serve(member: &Member, uri: &Uri) -> Page {
+/// Serves one page. `member` is `None` while the process waits for its cluster.
+pub async fn serve(member: Option<&Member>, uri: &Uri) -> Page {
     let query = probes::Query(uri.query().unwrap_or_default());
     let (content_type, (status, text)) = match uri.path() {
         "/version" => (JSON, (200, versions())),
@@ -24,10 +27,14 @@ pub async fn serve(member: &Member, uri: &Uri) -> Page {
                 (200, json!({ "file_descriptor_limit": limit }).to_string()),
             )
         }
-        "/metrics" => (PROMETHEUS, (200, metrics::text(member).await)),
+        "/metrics" => match member {
+            Some(member) => (PROMETHEUS, (200, metrics::text(member).await)),
+            None => (PROMETHEUS, (200, METRICS_WHILE_WAITING.to_owned())),
+        },
         "/health" => (JSON, probes::health(member, query).await),
         path => match probes::run_checks(member, path, query).await {
             Some(report) => (TEXT, report),
+            None if member.is_none() => (TEXT, (503, format!("{}\n", probes::WAITING))),
             None => (TEXT, (404, "404 page not found\n".to_owned())),
         },
     };

@@ -7,6 +7,8 @@ use crate::api::messages::alarm;
 use futures_util::future::join_all;
 use serde_json::json;
 
+pub const WAITING: &str = "this member waits for a leader of its cluster. Its log says why";
+
 /// The query string of a URL.
 #[derive(Clone, Copy)]
 pub struct Query<'a>(pub &'a str);
@@ -54,7 +56,11 @@ impl Check {
     }
 
     /// Runs the check, and returns the reason if it fails.
-    async fn failure(self, member: &Member) -> Option<String> {
+    async fn failure(self, member: Option<&Member>) -> Option<String> {
+        let Some(member) = member else {
+            return matches!(self, Self::LinearizableRead | Self::NonLearner)
+                .then(|| WAITING.to_owned());
+        };
         match self {
             Self::DataCorruption => {
                 has_alarm(member, alarm::CORRUPT).then(|| "alarm activated: CORRUPT".to_owned())
@@ -97,14 +103,19 @@ async fn linearizable_read(member: &Member) -> Result<(), String> {
     }
 }
 
-pub async fn health(member: &Member, query: Query<'_>) -> (u16, String) {
-    let counts = |kind, name| !query.excludes(name) && has_alarm(member, kind);
+pub async fn health(member: Option<&Member>, query: Query<'_>) -> (u16, String) {
+    let counts =
+        |kind, name| !query.excludes(name) && member.is_some_and(|one| has_alarm(one, kind));
     let is_local = query.values("serializable").next() == Some("true");
     let (status, reason) = match () {
         () if counts(alarm::CORRUPT, "CORRUPT") => (503, "ALARM CORRUPT"),
         () if counts(alarm::NOSPACE, "NOSPACE") => (503, "ALARM NOSPACE"),
-        () if !is_local && linearizable_read(member).await.is_err() => (503, "RAFT NO LEADER"),
-        () if !is_local && member.lacks_vote() => (503, "VOTE DOES NOT COUNT YET"),
+        () if !is_local && Check::LinearizableRead.failure(member).await.is_some() => {
+            (503, "RAFT NO LEADER")
+        }
+        () if !is_local && member.is_some_and(Member::lacks_vote) => {
+            (503, "VOTE DOES NOT COUNT YET")
+        }
         () => (200, ""),
     };
     let text = json!({ "health": reason.is_empty().to_string(), "reason": reason });
@@ -113,7 +124,11 @@ pub async fn health(member: &Member, query: Query<'_>) -> (u16, String) {
 
 /// Serves `/livez`, `/readyz`, or a single check such as `/readyz/non_learner`. Returns `None` for
 /// any other path.
-pub async fn run_checks(member: &Member, path: &str, query: Query<'_>) -> Option<(u16, String)> {
+pub async fn run_checks(
+    member: Option<&Member>,
+    path: &str,
+    query: Query<'_>,
+) -> Option<(u16, String)> {
     let (all, rest) = [("/livez", LIVE), ("/readyz", READY)]
         .into_iter()
         .find_map(|(probe, all)| Some((all, path.strip_prefix(probe)?)))?;

@@ -187,7 +187,7 @@ pub fn serve(
                     Ok(place) => sink.hold(place),
                     Err(error) => return sink.finish(Some(&error)),
                 }
-                return sink.show(Box::pin(pages::serve(&connection.member, &uri)).await);
+                return sink.show(Box::pin(pages::serve(Some(&connection.member), &uri)).await);
             }
             RequestKind::WrongMethod => {
                 sink.show(Page {

@@ -229,9 +229,7 @@ fn initial_members(cluster: &InitialCluster) -> FirstFlags {
 }
 
 fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<(), String> {
-    directory::write_whole(&dir.join(INITIAL_MEMBERS), |file| {
-        Ok(serde_json::to_writer(file, initial_members)?)
-    })?;
+    directory::write_initial_members(dir, initial_members)?;
     let steps = || {
         // A crash leaves a large partial file, which the next start removes with this directory.
         let scratch = dir.join(SCRATCH);
@@ -258,9 +256,7 @@ fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<
 /// Moves the data of a stopped member aside, so that its next start joins with `flags`.
 pub fn reset_to_join(dir: &Path, layout: Layout, flags: &FirstFlags) -> Result<(), String> {
     let _locks = lock(dir)?;
-    directory::write_whole(&dir.join(INITIAL_MEMBERS), |file| {
-        Ok(serde_json::to_writer(file, flags)?)
-    })?;
+    directory::write_initial_members(dir, flags)?;
     let steps = || {
         let mut names = Vec::from_iter(dir.join(MEMBER).exists().then(|| MEMBER.into()));
         if layout == Layout::Flat {

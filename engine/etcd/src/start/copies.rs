@@ -9,7 +9,7 @@
 //! tells members with empty directories that the cluster exists, so that they found no second one.
 
 use super::cluster::Cluster;
-use super::directory::{self, BACKUP, FirstFlags, INITIAL_MEMBERS};
+use super::directory::{self, BACKUP, FirstFlags};
 use super::layout::{ENGINE_LOG, Layout};
 use super::{conversion, joining, ports, witness};
 use crate::api::messages::MemberInfo;
@@ -143,9 +143,7 @@ pub async fn join_if_peer_has_copy(dir: &Path, cluster: &Cluster) -> Result<bool
         ..cluster.first.clone()
     };
     directory::create(dir)?;
-    directory::write_whole(&dir.join(INITIAL_MEMBERS), |file| {
-        Ok(serde_json::to_writer(file, &flags)?)
-    })?;
+    directory::write_initial_members(dir, &flags)?;
     Ok(true)
 }
 

@@ -133,6 +133,13 @@ pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> 
     replace().map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
+/// Stores the flags that the first start in `dir` uses instead of its own.
+pub fn write_initial_members(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
+    write_whole(&dir.join(INITIAL_MEMBERS), |file| {
+        Ok(serde_json::to_writer(file, flags)?)
+    })
+}
+
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     match File::open(dir)?.sync_all() {
         // Some VM shared file systems do not support fsync on directories.

@@ -118,6 +118,11 @@ fn empty_members_found_no_cluster_beside_a_waiting_copy() {
     for member in 1..3 {
         members.wait_for_log(member, "waits for the cluster to join");
     }
+    for member in 0..2 {
+        for (path, status) in [("/health", "503"), ("/readyz", "503"), ("/livez", "200")] {
+            assert!(members.curl(member, path, "").ends_with(status), "{path}");
+        }
+    }
 }
 
 #[test]
