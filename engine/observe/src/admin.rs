@@ -28,6 +28,7 @@ mod status;
 mod traffic_metrics;
 
 use crate::clock::Clock;
+use crate::latency::LatencyReport;
 use crate::metrics::{BackgroundCounts, LogQueue, Metrics};
 #[cfg(feature = "released")]
 #[doc(hidden)]
@@ -355,9 +356,13 @@ impl Listener {
         let facts = &self.admin.facts;
         let last = self.admin.inquirer.last();
         let mut problems_of_leader = Vec::new();
+        let mut latency = self.admin.inquirer.details().latency.clone();
         let quorum = last.map(|last| {
             let said = self.admin.inquirer.leader_view();
             let of_leader = said.and_then(|said| leader_view::view(last, said));
+            if of_leader.is_some() {
+                latency = said.map(|(_, said)| LatencyReport::of(said));
+            }
             let (replicas, problems) = of_leader.unzip();
             problems_of_leader = problems.unwrap_or_default();
             status::Quorum::of(facts, last, replicas)
@@ -377,6 +382,7 @@ impl Listener {
             checks,
             problems: status::problems(&own, problems_of_leader),
             quorum,
+            latency: latency.unwrap_or_default(),
             groups: groups::Groups::of(self.admin.inquirer.groups()),
         })
     }

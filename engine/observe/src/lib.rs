@@ -14,6 +14,8 @@
 
 pub mod admin;
 pub mod clock;
+#[doc(hidden)]
+pub mod latency;
 pub mod metrics;
 pub mod observer;
 #[cfg(feature = "released")]

@@ -13,12 +13,13 @@ mod uncounted;
 
 use crate::admin::FRESH_MS;
 use crate::admin::inquiry::{Change, Details, LeaderView, NodeStatus, Respondent};
+use crate::latency::{LatencyReport, Sampler, StatusPage};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
 use disk_problems::DiskProblems;
 use quorate_net::connection_set::Origin;
 use quorate_problems::Problems;
 use quorate_problems::throttle::Throttle;
-use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Role};
+use quorate_raft::{ErrorCode, Instant, NodeId, Offset, Raft, Role};
 use quorate_replica::Now;
 use quorate_replica::replica::{LogSize, QuotaLevel, Replica, Vitals};
 use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
@@ -55,6 +56,8 @@ pub struct Observer {
     read_until: Instant,
     gauges_at: Instant,
     leader_view: Option<LeaderView>,
+    latency: Sampler,
+    page: Option<StatusPage>,
 }
 
 /// The totals of the appends in the current loop iteration.
@@ -101,6 +104,8 @@ impl Observer {
             read_until: Instant(0),
             gauges_at: Instant(0),
             leader_view: None,
+            latency: Sampler::default(),
+            page: None,
             read_fault_lines: READ_FAULT_LINES,
         }
     }
@@ -167,6 +172,7 @@ impl Observer {
         };
         if role != Role::Leader {
             self.trace.clear();
+            self.latency = Sampler::default();
         }
         match (role, leader_id) {
             (Role::Prospective | Role::Candidate, _) => {
@@ -230,7 +236,7 @@ impl Observer {
     #[doc(hidden)]
     #[inline(always)]
     pub fn on_short_turn(&mut self, now: Instant, worked: Instant, replica: &Replica) {
-        self.count_appends(now);
+        self.count_appends(now, replica.raft());
         if let Some(slow) = self.trace.on_answered(worked) {
             tracing::warn!(
                 end_offset = slow.end.0,
@@ -243,6 +249,8 @@ impl Observer {
         }
         self.vitals.watch(now, replica);
         let (raft, core) = (&self.metrics.raft, replica.raft());
+        self.latency
+            .on_progress(now, core.high_watermark(), |id| core.flushed_by(id));
         raft.turns.add(1);
         raft.high_watermark
             .set(core.high_watermark().map_or(-1, |offset| offset.0));
@@ -276,13 +284,17 @@ impl Observer {
         self.quota_level = level;
     }
 
-    fn count_appends(&mut self, now: Instant) {
+    fn count_appends(&mut self, now: Instant, core: &Raft) {
         let appends = std::mem::take(&mut self.appends);
         let raft = &self.metrics.raft;
         if appends.batches > 0 {
             let received = appends.received.unwrap_or(now);
             self.trace
                 .on_appended(now, appends.end, appends.batches, received);
+            if core.role() == Role::Leader {
+                self.latency
+                    .on_append(now, received, appends.end, voter_ids(core));
+            }
             raft.appended.record(now, appends.records, 1);
             raft.append_batches.add(appends.batches);
             raft.append_bytes.add(appends.bytes);
@@ -351,8 +363,47 @@ impl Observer {
         }
     }
 
+    /// Sets the address of this node's status page, to which other nodes link while it leads.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_page(self, page: Option<StatusPage>) -> Self {
+        Self { page, ..self }
+    }
+
+    /// Explains the commit latency, given the round trip to each follower. Returns `None` unless
+    /// this node leads.
+    #[doc(hidden)]
+    pub fn latency_report(
+        &self,
+        now: Instant,
+        raft: &Raft,
+        round_trip_us: impl Fn(NodeId) -> Option<u64>,
+    ) -> Option<LatencyReport> {
+        (raft.role() == Role::Leader).then(|| LatencyReport {
+            commit_latency: self.latency.explain(
+                now,
+                raft.node_id(),
+                voter_ids(raft),
+                round_trip_us,
+            ),
+            leader_page: self.page.clone(),
+        })
+    }
+
     /// Sends the node's status to the admin listener if a request is pending.
     pub fn maybe_answer(&mut self, now: Now, replica: &Replica, is_stopping: bool) {
+        self.maybe_answer_with(now, replica, is_stopping, |_| None);
+    }
+
+    /// Works like [`Self::maybe_answer`], given the round trip to each follower.
+    #[doc(hidden)]
+    pub fn maybe_answer_with(
+        &mut self,
+        now: Now,
+        replica: &Replica,
+        is_stopping: bool,
+        round_trip_us: impl Fn(NodeId) -> Option<u64>,
+    ) {
         if !self.respondent.is_asked() {
             return;
         }
@@ -394,6 +445,7 @@ impl Observer {
         };
         let failures = replica.snapshot_failures().clone();
         let groups = replica.group_report();
+        let latency = self.latency_report(now.instant, raft, round_trip_us);
         self.respondent.respond_with(
             status,
             Details {
@@ -405,10 +457,15 @@ impl Observer {
                 election_wait: replica.election_wait(now.instant),
                 failures,
                 groups,
+                latency,
                 leader_view: self.leader_view.clone(),
             },
         );
     }
+}
+
+fn voter_ids(raft: &Raft) -> impl Iterator<Item = NodeId> + Clone {
+    raft.voters().voters().iter().map(|voter| voter.key.id)
 }
 
 /// Returns the index of `role` in `metrics::ROLES`.

@@ -61,6 +61,17 @@ impl Raft {
         ids.filter(is_replaced)
     }
 
+    /// Returns the offset up to which voter `id` has flushed. Only a leader knows this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn flushed_by(&self, id: NodeId) -> Option<crate::Offset> {
+        match &self.state {
+            State::Leader(_) if id == self.local_id() => Some(self.log.flushed()),
+            State::Leader(leader) => leader.voters.get(&id)?.end,
+            _ => None,
+        }
+    }
+
     pub(crate) fn describe_quorum(&self, now: Instant) -> Option<QuorumDescription> {
         // A leader is not described until its election is durable, just as it accepts no appends.
         let State::Leader(leader) = &self.state else {

@@ -8,8 +8,11 @@ use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
 use quorate_net::connection_set::{ConnectionId, ConnectionSet, Origin};
 use quorate_net::raft_wire::{self, FetchTemplate, Identity};
+use quorate_observe::latency::RoundTrip;
 use quorate_observe::metrics::ReplicationStages;
-use quorate_raft::{ErrorCode, Instant, Introduction, Request, RequestToken, Response, Stamp};
+use quorate_raft::{
+    ErrorCode, Instant, Introduction, NodeId, Request, RequestToken, Response, Stamp,
+};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse, LeaderEndpoint};
 use std::sync::Arc;
@@ -37,6 +40,7 @@ pub(crate) struct Sender {
     pub stamp: Option<Stamp>,
     /// The time at which unacknowledged records were last sent to the peer.
     sent_at: Option<Instant>,
+    round_trip: RoundTrip,
 }
 
 /// The routing decision for a request on a controller listener.
@@ -101,7 +105,16 @@ impl RaftService {
         match raft_wire::raft_request(&self.identity, request) {
             Some(Ok(mut request)) => {
                 match &mut request {
-                    Request::Fetch(fetch) => fetch.connection = origin.connection.number(),
+                    Request::Fetch(fetch) => {
+                        fetch.connection = origin.connection.number();
+                        if let Some(session) = fetch.session
+                            && let Some(sender) = self.senders.get_mut(&origin.connection)
+                        {
+                            sender
+                                .round_trip
+                                .on_session_fetch(origin.received, session.answers);
+                        }
+                    }
                     Request::FetchSnapshot(fetch) => fetch.connection = origin.connection.number(),
                     _ => {}
                 }
@@ -147,6 +160,20 @@ impl RaftService {
     /// Returns information about the Quorate peer on a connection.
     pub(crate) fn node_of(&self, connection: ConnectionId) -> Option<&Sender> {
         self.senders.get(&connection)
+    }
+
+    /// Returns the recent network round trip to the follower `id`, if it is known.
+    pub(crate) fn round_trip_us(&self, now: Instant, id: NodeId) -> Option<u64> {
+        let is_follower = |sender: &&Sender| {
+            sender
+                .process
+                .as_ref()
+                .is_some_and(|one| one.replica.id == id)
+        };
+        self.senders
+            .values()
+            .filter(is_follower)
+            .find_map(|sender| sender.round_trip.micros(now))
     }
 
     /// Returns the process identity announced on a connection, if any.
@@ -206,6 +233,9 @@ impl RaftService {
             if !records.is_empty() {
                 sender.sent_at = Some(now);
             }
+            if matches!(response, Response::Fetch(fetch) if fetch.next_offset.is_some()) {
+                sender.round_trip.on_session_response(now);
+            }
             // A repair sends a stamp, and no introduction.
             let is_quorate =
                 sender.process.is_some() || sender.stamp.is_some_and(|stamp| !stamp.is_older);
@@ -249,7 +279,9 @@ impl Sender {
             && let Some(sent_at) = self.sent_at.take()
         {
             let round = origin.received.0.saturating_sub(sent_at.0);
-            stages.wire.record(round.saturating_sub(worked_us * 1000));
+            let wire = round.saturating_sub(worked_us * 1000);
+            stages.wire.record(wire);
+            self.round_trip.record(origin.received, wire / 1000);
         }
     }
 }

@@ -46,6 +46,7 @@ use quorate_net::peers::directory::Directory;
 use quorate_net::peers::{PeerOptions, Peers, Traffic};
 use quorate_observe::admin::{Admin, Facts, FileSystemFacts, Pages, Shared, inquiry};
 use quorate_observe::clock::Clock;
+use quorate_observe::latency::StatusPage;
 use quorate_observe::metrics::{LogQueue, Metrics};
 use quorate_replica::client_service::{ClientService, ProducerIds};
 use quorate_replica::replica::{
@@ -154,7 +155,12 @@ pub(crate) fn run_with(
     );
     file_system.warn();
     warn_of_setup(&config, state.is_some());
+    let admin_address = admin_listener
+        .first()
+        .and_then(|socket| socket.local_addr().ok());
+    let host = &config.raft_listener().advertised.host;
     let node = Node {
+        page: admin_address.map(|address| StatusPage::new(address, host)),
         purpose,
         engine,
         flush_method,
@@ -226,6 +232,7 @@ fn random_u64() -> io::Result<u64> {
 }
 
 struct Node {
+    page: Option<StatusPage>,
     purpose: Purpose,
     engine: Engine,
     flush_method: Option<FlushMethod>,
@@ -528,7 +535,8 @@ impl Node {
             respondent,
             self.config.commit_slow_ms,
             problems.clone(),
-        );
+        )
+        .with_page(self.page.take());
         let what = "start the thread that reports to systemd";
         process
             .on_running(Arc::clone(&self.metrics.raft), ring.waker())

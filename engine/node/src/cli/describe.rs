@@ -7,6 +7,7 @@ use super::output::Output;
 use super::voters::{moving_to, wait};
 use quorate_client::{TargetInfo, TargetWait};
 use quorate_observe::admin::ShownProblem;
+use quorate_observe::latency::LatencyReport;
 use quorate_problems as problems;
 use quorate_raft::{DirectoryId, NodeId};
 use quorate_wire::describe_quorum::{
@@ -32,6 +33,8 @@ struct Quorum {
     targets: Vec<TargetInfo>,
     /// Problems that the leader has noticed.
     problems: Vec<ShownProblem>,
+    #[serde(flatten)]
+    latency: LatencyReport,
 }
 
 #[derive(Debug, Serialize)]
@@ -94,6 +97,7 @@ impl Quorum {
             observers: partition.observers.iter().map(replica).collect(),
             target_voters: targets.iter().map(Target::of).collect(),
             targets,
+            latency: LatencyReport::of(partition),
             problems: partition.problems.iter().cloned().map(Into::into).collect(),
         })
     }
@@ -129,6 +133,7 @@ impl Quorum {
         let line =
             |one: &ShownProblem| problems::describe(&one.kind, one.id, &one.address, &one.text);
         lines.extend(self.problems.iter().map(line));
+        lines.extend(self.latency.lines(self.leader_id));
         lines
     }
 }
@@ -280,6 +285,8 @@ mod tests {
                 {"id": 9, "directory_id": "AQEBAQEBAQEBAQEBAQEBAQ", "waits_for": "lagging",
                  "log_end_offset": 40, "last_caught_up_timestamp": 900},
             ],
+            "commit_latency": null,
+            "leader_page": null,
             "problems": [
                 {"kind": "unreachable", "id": 3, "address": "h:1", "text": "refused"},
             ],

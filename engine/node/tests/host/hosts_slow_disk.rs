@@ -1,12 +1,15 @@
-//! Checks that a leader with a slower disk than its followers transfers leadership and logs why.
+//! Checks that a leader with a slower disk than its followers transfers leadership and logs why,
+//! and that `quorate quorum describe` finds the slow disks of followers.
 //!
 //! The disk is a loop device that the blkio controller of cgroup v1 throttles, which needs root.
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::{
-    FailureDetection, Kind, Load, LoopDisk, TestResult, read_all, scratch_dir, skip, voters,
+    FailureDetection, Kind, Load, LoopDisk, TestResult, WAIT_LIMIT, read_all, run, scratch_dir,
+    skip, voters,
 };
+use serde_json::Value;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -59,6 +62,25 @@ pub fn a_leader_whose_disk_falls_behind_hands_over() -> TestResult {
     let voters = voters.start()?;
     let load = Load::start(&voters.bootstrap(), 1);
     load.wait_for_acks(100);
+
+    let slow = voters.leader()?;
+    // One slow follower delays no commit, so throttle both.
+    let followers = (1..).zip(&disks).filter(|(id, _)| *id != slow.leader_id);
+    let throttles: io::Result<Vec<_>> =
+        followers.map(|(_, disk)| Throttle::new(disk, 20)).collect();
+    let throttles = throttles?;
+    voters.wait_for("`describe` blames a follower's disk", || {
+        let described = run(
+            voters.client(&["quorum", "describe", "--json"]),
+            "",
+            WAIT_LIMIT,
+        );
+        let described: Value = serde_json::from_str(&described.stdout).ok()?;
+        let latency = &described["commit_latency"];
+        let is_blamed = latency["slowest_stage"] == "disk" && latency["voter_id"] != slow.leader_id;
+        (is_blamed && latency["stage_us"].as_u64() > Some(20_000)).then_some(())
+    })?;
+    drop(throttles);
 
     let slow = voters.leader()?;
     let throttle = Throttle::new(&disks[slow.leader_id as usize - 1], 20)?;

@@ -19,6 +19,7 @@ mod identity;
 mod kafka_requests;
 mod key_commands;
 mod key_filters;
+mod latency;
 mod logging;
 mod lost_records;
 mod own_files;

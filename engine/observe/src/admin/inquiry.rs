@@ -102,6 +102,7 @@ pub(crate) struct Details {
     /// What keeps this node from taking part in an election, if anything.
     pub(crate) election_wait: Option<String>,
     pub(crate) leader_view: Option<LeaderView>,
+    pub(crate) latency: Option<crate::latency::LatencyReport>,
 }
 
 /// The leader's DescribeQuorum response and the time at which it arrived.

@@ -24,6 +24,8 @@ pub(super) struct Status<'a> {
     /// The state of the quorum, or `None` until the raft loop has responded for the first time.
     pub quorum: Option<Quorum>,
     pub groups: super::groups::Groups<'a>,
+    #[serde(flatten)]
+    pub latency: crate::latency::LatencyReport,
 }
 
 #[derive(Debug, Serialize)]

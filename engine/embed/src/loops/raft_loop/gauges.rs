@@ -4,6 +4,7 @@ use super::{Log, RaftLoop};
 use quorate_raft::Instant;
 use quorate_replica::Now;
 use quorate_replica::member::{Member, Stage};
+use quorate_wire::describe_quorum::DescribeQuorumResponse;
 
 impl RaftLoop {
     /// Records the iteration's timing. When due, also refreshes the gauges and answers status
@@ -40,7 +41,22 @@ impl RaftLoop {
             raft.client_requests.set_size(waiting.sum());
         }
         let is_stopping = self.member.stage() != Stage::Running;
-        observer.maybe_answer(now, replica, is_stopping);
+        let round_trip_us = |id| self.raft_service.round_trip_us(now.instant, id);
+        observer.maybe_answer_with(now, replica, is_stopping, round_trip_us);
         self.ask_leader_for_page(now);
+    }
+
+    /// Adds the latency report to a DescribeQuorum response if this node leads.
+    #[cold]
+    pub(super) fn explain_latency(&self, response: &mut DescribeQuorumResponse) {
+        let (now, raft) = (self.clock.instant(), self.member.replica.raft());
+        let round_trip_us = |id| self.raft_service.round_trip_us(now, id);
+        if let Some(report) = self.observer.latency_report(now, raft, round_trip_us) {
+            let partitions = response
+                .topics
+                .iter_mut()
+                .flat_map(|topic| &mut topic.partitions);
+            partitions.for_each(|partition| report.add_to(partition));
+        }
     }
 }

@@ -189,6 +189,9 @@ impl RaftLoop {
 
     /// Gives a response to the connection it belongs to.
     pub(super) fn hand_out(&mut self, answer: &mut Answer) {
+        if let Reply::Response(ApiResponse::DescribeQuorum(response)) = &mut answer.reply {
+            self.explain_latency(response);
+        }
         match &answer.reply {
             Reply::Response(response) => self.observer.on_answer(response),
             Reply::HangUp(_) if answer.origin.slot.is_answered() => {}

@@ -1,0 +1,35 @@
+//! Checks that every node explains the commit latency and links to the leader's page.
+
+use crate::common::{Started, TestResult, get};
+use serde_json::Value;
+
+#[test]
+fn each_node_names_the_voter_that_does_not_acknowledge() -> TestResult {
+    let mut nodes = Started::new(3)?;
+    (1..=3).for_each(|id| nodes.start_new(id, &[]));
+    (1..=3).for_each(|id| nodes.wait_for_bootstrap(id));
+    nodes.stop(3);
+    // An election discards the samples, so each attempt appends.
+    nodes.wait_for("the stall in `describe`", || {
+        nodes.put("color", "blue");
+        let text = nodes.until_done(&["quorum", "describe"]);
+        (text.contains("slowest stage: ") && text.contains("node 3: no acknowledgement for"))
+            .then_some(())
+    });
+    for id in 1..=2 {
+        let status = nodes.wait_for("the stall on the status page", || {
+            nodes.put("color", "blue");
+            let status: Value =
+                serde_json::from_str(&get(&nodes.admin(id), "/api/status").ok()?.body).ok()?;
+            let latency = &status["commit_latency"];
+            (latency["voters"][2]["is_stalled"] == true && latency["voter_id"] != 3)
+                .then_some(status)
+        });
+        let leader = status["quorum"]["leader_id"].as_u64().ok_or("no leader")?;
+        assert_eq!(
+            status["leader_page"]["url"],
+            format!("http://{}/", nodes.admin(leader.try_into()?))
+        );
+    }
+    Ok(())
+}
