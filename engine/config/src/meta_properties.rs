@@ -215,7 +215,8 @@ pub fn write_durably(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
 }
 
 /// Fsyncs `dir`, which makes file creations and renames in it durable.
-pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+#[doc(hidden)]
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
     FileDisk.sync_dir(dir)
 }
 

@@ -8,6 +8,7 @@ mod other_quorum;
 mod placement;
 mod ports;
 mod repair;
+pub mod restore;
 mod security;
 pub mod server;
 mod warnings;

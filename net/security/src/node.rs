@@ -32,7 +32,7 @@ pub use logged::view::{LoggedAccess, is_in_use};
 pub use reloader::Reloader;
 #[doc(hidden)]
 pub use reloader::Written;
-pub use restored::{demand_rules, note_restore, prepare_restore};
+pub use restored::{demand_rules, forget_restore, note_restore, prepare_restore};
 pub use rewrite::{change_file, install_file};
 pub use rule_ref::rule_line;
 pub use rules::{Pattern, Rights, Rule, Rules, parse_rules};

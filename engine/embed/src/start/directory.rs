@@ -87,7 +87,7 @@ pub(super) fn refuse_etcd_data(dir: &Path) -> Result<(), ServerError> {
 }
 
 /// Creates the data directory with mode 0750, so that records are not world-readable.
-fn create(dir: &Path) -> Result<(), FormatError> {
+pub(super) fn create(dir: &Path) -> Result<(), FormatError> {
     let parent = dir.parent().map_or(Ok(()), fs::create_dir_all);
     let created = parent.and_then(|()| DirBuilder::new().recursive(true).mode(0o750).create(dir));
     created.map_err(|source| FormatError::Io {

@@ -30,17 +30,46 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 /// # Errors
 /// Fails if at least half of the listed nodes belong to another cluster, unless the log has this
 /// node at its current address.
-#[allow(clippy::disallowed_methods)] // no loop runs yet
 pub(super) fn refuse_other_quorum(
     config: &ServerConfig,
     cluster_id: &str,
     security: &ClientSecurity,
 ) -> Result<(), ServerError> {
-    let listed: Vec<(NodeId, &Endpoint)> = match config.voters.voters() {
+    let listed = listed_nodes(config);
+    let mut voters = BTreeSet::new();
+    for (id, found) in cluster_ids(config, security) {
+        if found == cluster_id {
+            return Ok(());
+        }
+        voters.insert(id);
+    }
+    if voters.is_empty() || 2 * voters.len() < listed.len() || is_in_its_place(config) {
+        return Ok(());
+    }
+    let cluster_id = cluster_id.to_owned();
+    Err(LoopError::WrongCluster { cluster_id, voters }.into())
+}
+
+/// Returns a listed node that responds and already belongs to a quorum.
+pub(super) fn voter_with_log(config: &ServerConfig, security: &ClientSecurity) -> Option<NodeId> {
+    cluster_ids(config, security).next().map(|(id, _)| id)
+}
+
+fn listed_nodes(config: &ServerConfig) -> Vec<(NodeId, &Endpoint)> {
+    match config.voters.voters() {
         // Bootstrap servers have negative ids.
         [] => (1..).map(|at| -at).zip(&config.bootstrap_servers).collect(),
         voters => Vec::from_iter(voters.iter().map(|one| (one.key.id, &one.endpoint))),
-    };
+    }
+}
+
+/// Asks all other listed nodes at once, and yields the cluster id of each one that has an id.
+#[allow(clippy::disallowed_methods)] // no loop runs yet
+fn cluster_ids(
+    config: &ServerConfig,
+    security: &ClientSecurity,
+) -> impl Iterator<Item = (NodeId, String)> {
+    let listed = listed_nodes(config);
     let (own, (sender, responses)) = (&config.raft_listener().advertised, channel());
     for &(id, endpoint) in listed.iter().filter(|one| one.1 != own && one.1.is_known()) {
         let (endpoint, security, sender) = (endpoint.clone(), security.clone(), sender.clone());
@@ -48,20 +77,13 @@ pub(super) fn refuse_other_quorum(
         let ask = move || _ = sender.send((id, cluster_at(&endpoint, &security)));
         let _ = thread::Builder::new().name("cluster".into()).spawn(ask);
     }
-    drop(sender);
-    let (begun, mut voters) = (Instant::now(), BTreeSet::new());
-    while let Ok((id, found)) = responses.recv_timeout(TIMEOUT.saturating_sub(begun.elapsed())) {
-        match found {
-            Some(found) if found == cluster_id => return Ok(()),
-            Some(_) => _ = voters.insert(id),
-            None => {}
-        }
-    }
-    if voters.is_empty() || 2 * voters.len() < listed.len() || is_in_its_place(config) {
-        return Ok(());
-    }
-    let cluster_id = cluster_id.to_owned();
-    Err(LoopError::WrongCluster { cluster_id, voters }.into())
+    let begun = Instant::now();
+    let next = move || {
+        responses
+            .recv_timeout(TIMEOUT.saturating_sub(begun.elapsed()))
+            .ok()
+    };
+    std::iter::from_fn(next).filter_map(|(id, found)| Some((id, found?)))
 }
 
 /// Returns whether the log lists this node at its current address. A single-voter log does not

@@ -13,7 +13,6 @@ mod settings;
 use crate::link::LoopEnd;
 use crate::loops::raft_loop::state::State;
 use crate::machine::file_system::FileSystem;
-use crate::start::directory;
 use crate::start::opened::{Opened, store_history};
 use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
@@ -21,6 +20,7 @@ use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::repair::open_and_repair;
 use crate::start::security::{open_guard, security_error, start_reloader};
 use crate::start::warnings::{warn_of_other_name, warn_of_setup};
+use crate::start::{directory, restore};
 use crate::thread_group;
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
@@ -569,11 +569,13 @@ impl Node {
                 Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
             ),
         };
+        let is_restoring =
+            self.purpose == Purpose::Start && restore::is_tentative(&self.config.log_dir);
         let own_fault = self.listener_fault();
         let guard = self.config.security.is_secured().then_some(self.guard);
         let listed = self.config.founds_with_all().then_some(self.config.voters);
         let raft_loop = RaftLoop::start(parts, Some(history), guard)
-            .with_first_voters(listed)
+            .with_first_voters(listed, is_restoring)
             .with_own_fault(own_fault);
         placement.pin(0);
         let result = raft_loop.run_with(state);

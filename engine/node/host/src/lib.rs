@@ -7,8 +7,11 @@
 
 mod process;
 mod released;
+mod restart;
 pub mod signals;
 pub mod systemd;
 
 pub use process::run_node;
 pub use released::*;
+#[doc(hidden)]
+pub use restart::Restart;

@@ -15,7 +15,7 @@ pub(super) use recover::{Gap, RecoverArgs};
 pub(super) use security::{
     AclCommand, CertsArgs, CopyArgs, RuleArgs, SecurityCommand, UserArgs, UserCommand,
 };
-pub(super) use start::StartArgs;
+pub(super) use start::{StartArgs, StartCommand};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
@@ -93,7 +93,7 @@ pub(super) enum Command {
     /// Run several voters on this machine, one process each. The first run creates them
     Dev(DevArgs),
     /// Run one node of a quorum. The same command serves its first start and all later ones
-    Start(StartArgs),
+    Start(StartCommand),
     /// Prepare the data directory of a new node for `quorate server`
     Format(FormatArgs),
     /// Print a random id for a new cluster

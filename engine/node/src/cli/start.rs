@@ -5,15 +5,17 @@
 //! value, the command fails instead of choosing one, because the overridden value might be the one
 //! that enables encryption.
 
-use super::args::StartArgs;
+use super::args::{StartArgs, StartCommand};
 use super::error::Failure;
 use quorate_config::format::FormatError;
 use quorate_config::keys::{self, Key};
+use quorate_config::meta_properties::FROM_QUORUM;
 use quorate_config::sources::Sources;
 use quorate_config::{ServerConfig, parse_remotes, parse_voters};
 use quorate_engine::loops::raft_loop::LoopError;
+use quorate_engine::start::restore;
 use quorate_engine::start::server::{Purpose, ServerError};
-use quorate_host::run_node;
+use quorate_host::{Restart, run_node};
 use quorate_raft::{Endpoint, NodeId};
 use std::path::{Path, absolute};
 
@@ -23,11 +25,26 @@ const COMMAND: &str = "the command";
 const CLIENT_PORT: u16 = 9092;
 const PEER_PORT: u16 = 9093;
 
-pub(super) fn run(args: &StartArgs) -> Result<(), Failure> {
+pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
+    let args = &command.node;
     let config = configuration(args).map_err(Failure::Refused)?;
     let has_own_listeners = args.listen.is_some() || args.config.is_none();
     let dir = config.log_dir.clone();
-    run_node(config, Purpose::Start).map_err(|error| match error {
+    let backup = command.from.as_deref().map(quorate_properties::with_home);
+    if backup.is_some() && !config.is_voter() {
+        return Err(Failure::Refused(
+            "only the nodes in --voters restore a backup. Remove --from on this node".into(),
+        ));
+    }
+    let restart = Restart::prepare();
+    let result = restore::prepare(&config, backup.as_deref())
+        .and_then(|()| run_node(config, Purpose::Start));
+    result.map_err(|error| match error {
+        ServerError::Loop(LoopError::WrongCluster { cluster_id, .. })
+            if cluster_id == FROM_QUORUM && restore::is_tentative(&dir) =>
+        {
+            rejoin(&dir, restart)
+        }
         ServerError::Format(FormatError::OtherNode {
             path,
             found,
@@ -61,6 +78,19 @@ pub(super) fn run(args: &StartArgs) -> Result<(), Failure> {
         )),
         error => super::CliError::from(error).into(),
     })
+}
+
+/// Abandons a tentative restore, and starts the node again. Returns only if that fails.
+fn rejoin(dir: &Path, restart: Restart) -> Failure {
+    tracing::warn!(
+        "another voter still has a log, so this node discards the restored backup and joins as an \
+         observer. To restore, stop all voters and empty their data directories first"
+    );
+    let error = restore::abandon(dir).err().unwrap_or_else(|| restart.run());
+    Failure::Refused(format!(
+        "cannot restart the node in {}: {error}. Start it again",
+        dir.display()
+    ))
 }
 
 pub(super) fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {

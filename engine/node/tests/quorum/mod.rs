@@ -46,6 +46,7 @@ mod reassignments;
 mod recovering;
 mod replaced_leader;
 mod restoring;
+mod restoring_at_start;
 mod restoring_twice;
 mod retention;
 mod secured;

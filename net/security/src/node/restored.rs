@@ -70,6 +70,19 @@ pub fn prepare_restore(settings: &NodeSettings, dir: &Path, saved: &SavedAccess)
     Ok(())
 }
 
+/// Removes the markers of a restore whose records have been deleted. The recorded protection stays.
+///
+/// # Errors
+/// Fails if the directory cannot be written.
+#[doc(hidden)]
+pub fn forget_restore(dir: &Path) -> io::Result<()> {
+    let markers = [RESTORED_NAME, MARKER_NAME, LOADED_NAME].map(|name| dir.join(name));
+    markers
+        .iter()
+        .filter(|path| path.exists())
+        .try_for_each(fs::remove_file)
+}
+
 /// Runs the checks deferred by [`note_restore`], if this is the first start after a restore.
 pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
     let note = dir.join(RESTORED_NAME);

@@ -1,10 +1,12 @@
 //! Bootstrap diagnostics for `quorum.founding=all`: which voters the node is waiting for, why it
 //! does not vote, and whether its configured voter list is out of date.
 
-use super::RaftLoop;
+use super::{LoopError, RaftLoop};
 use quorate_problems::{Problem, ProblemKind};
-use quorate_raft::{Awaited, Instant, NodeId, Raft, Voter, VoterSet};
+use quorate_raft::{Awaited, Instant, Mismatch, NodeId, Raft, Voter, VoterSet};
 use quorate_replica::Now;
+use quorate_replica::member::Stage;
+use std::collections::BTreeSet;
 
 /// Interval between bootstrap checks, and the delay before the first one.
 const LOOK_EVERY_MS: u64 = 500;
@@ -26,6 +28,8 @@ const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. 
 pub(super) struct Reports {
     /// The voters of the configuration.
     listed: VoterSet,
+    /// Whether the node started with a tentative restore (see `start::restore`).
+    is_restoring: bool,
     looked_at: Option<Instant>,
     wait: Option<(String, Instant)>,
     role: Option<String>,
@@ -38,9 +42,14 @@ pub(super) struct Reports {
 
 impl RaftLoop {
     /// Enables bootstrap diagnostics if `listed` holds the voters that must all be present.
-    pub(crate) fn with_first_voters(mut self, listed: Option<VoterSet>) -> Self {
+    pub(crate) fn with_first_voters(
+        mut self,
+        listed: Option<VoterSet>,
+        is_restoring: bool,
+    ) -> Self {
         self.founding = listed.map(|listed| Reports {
             listed,
+            is_restoring,
             looked_at: None,
             wait: None,
             role: None,
@@ -51,8 +60,8 @@ impl RaftLoop {
         self
     }
 
-    pub(super) fn report_founding(&mut self, now: Now) {
-        let (Some(reports), now) = (&mut self.founding, now.instant) else {
+    pub(super) fn report_founding(&mut self, time: Now) {
+        let (Some(reports), now) = (&mut self.founding, time.instant) else {
             return;
         };
         if now.ms_since(*reports.looked_at.get_or_insert(now)) < LOOK_EVERY_MS {
@@ -60,6 +69,13 @@ impl RaftLoop {
         }
         reports.looked_at = Some(now);
         let (raft, problems) = (self.member.replica.raft(), &self.processes.problems);
+        if reports.is_restoring && self.member.stage() == Stage::Running {
+            let voters = voters_against_restore(raft);
+            if !voters.is_empty() {
+                let cluster_id = self.raft_service.cluster_id().to_owned();
+                return self.fail(time, LoopError::WrongCluster { cluster_id, voters });
+            }
+        }
         let awaited = raft.awaited_voters(now);
         let before = std::mem::replace(&mut reports.awaited, awaited.clone());
         let causes = awaited.iter().filter_map(|(id, why)| match why {
@@ -103,6 +119,20 @@ impl Reports {
             }
         }
     }
+}
+
+/// Returns the listed voters that belong to an established quorum, while this node's own quorum has
+/// not begun.
+fn voters_against_restore(raft: &Raft) -> BTreeSet<NodeId> {
+    if raft.has_voters_in_log() || raft.history().id != 0 {
+        return BTreeSet::new();
+    }
+    raft.rejected()
+        .iter()
+        .filter(|one| matches!(one.mismatch, Mismatch::History { other, .. } if other.id != 0))
+        .map(|one| one.id)
+        .filter(|id| raft.voters().get(*id).is_some())
+        .collect()
 }
 
 fn warn_if_changed(known: &mut Option<String>, text: Option<String>) {

@@ -8,18 +8,34 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command formats an empty directory. A new quorum begins only when all listed voters run and are
-empty. A later empty directory only observes, until `quorate quorum reassign` makes it a voter. So
-the command is safe in a unit file or a container, as long as one listed voter keeps its disk. Keep
---voters up to date for that.
+Use the same command for the first start and all later ones. It initializes the data directory if
+that is empty. A new quorum is created only when all listed voters run with empty directories. A
+node that has lost its disk joins as an observer, until `quorate quorum reassign` makes it a voter
+again. So the command is safe in a unit file or a container, as long as one listed voter keeps its
+disk. Keep --voters up to date for that reason.
 
-Other keys of docs/configuration.md come from --set, else from variables, else from --config. For
-example, QUORATE_LOG_MAX_BYTES sets log.max.bytes.
+Other settings (docs/configuration.md) come from --set, environment variables and --config, in that
+order of precedence. For example, QUORATE_LOG_MAX_BYTES sets log.max.bytes.
 
 Examples:
   quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
   quorate start --id 4 --dir /data --join a:9093,b:9093,c:9093 --listen d:9092
   quorate start --id 1 --dir /data --voters 1@localhost:9093             (a quorum of one)")]
+pub(in crate::cli) struct StartCommand {
+    #[command(flatten)]
+    pub node: StartArgs,
+    /// Restore this backup if all listed voters are empty and have the same file. The flag has no
+    /// effect once this node or another voter has a log
+    #[arg(
+        long,
+        value_name = "BACKUP",
+        env = "QUORATE_FROM",
+        conflicts_with = "join"
+    )]
+    pub from: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
 pub(in crate::cli) struct StartArgs {
     /// Id of this node
     #[arg(
@@ -33,10 +49,10 @@ pub(in crate::cli) struct StartArgs {
     /// Data directory
     #[arg(long, value_name = "DIR", env = "QUORATE_DIR")]
     pub dir: Option<PathBuf>,
-    /// The voters with their addresses for peers. All nodes need the same list
+    /// The voters with their peer addresses. All nodes need the same list
     #[arg(long, value_name = "ID@HOST:PORT,..", env = "QUORATE_VOTERS")]
     pub voters: Option<String>,
-    /// Join the quorum at these addresses for peers, as an observer
+    /// Join the quorum at these peer addresses, as an observer
     #[arg(
         long,
         value_name = "HOST:PORT,..",
@@ -81,6 +97,7 @@ impl StartArgs {
         "QUORATE_DIR",
         "QUORATE_VOTERS",
         "QUORATE_JOIN",
+        "QUORATE_FROM",
         "QUORATE_LISTEN",
         "QUORATE_LISTEN_PEERS",
         "QUORATE_CONFIG",

@@ -1,0 +1,198 @@
+//! Prepares the data directory for `quorate start --from BACKUP`.
+//!
+//! The flag may stay in a unit file, so a node that has lost its disk must not replace a living
+//! quorum with an old backup. The bootstrap protocol ensures that: a quorum begins only if all
+//! listed voters have new directories with the same backup.
+//!
+//! Until then the restore is *tentative*, and a marker file says so. A tentative log has
+//! acknowledged nothing, so discarding it is as safe as losing an empty disk. It is discarded when
+//! the flag names another backup, or when a listed voter turns out to have a log. In the second
+//! case the node starts empty, and joins that voter's quorum as an observer.
+
+use super::directory;
+use super::error::ServerError;
+use super::other_quorum::voter_with_log;
+use super::security::security_error;
+use quorate_config::ServerConfig;
+use quorate_config::format::{FormatError, Meta};
+use quorate_config::meta_properties::{FILE_NAME, sync_dir, write_durably};
+use quorate_raft::{DirectoryId, Gap};
+use quorate_security::{forget_restore, security_of_node};
+use quorate_state::driver::Spec;
+use quorate_storage::{
+    FileDisk, Remains, inspect_snapshot, is_log_folder, lock_dir, read_history, state_in_snapshot,
+};
+use std::error::Error;
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hasher};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+/// The marker file. It holds the hash of a tentatively restored backup, or one of the words below.
+const MARKER: &str = "quorate-restoring";
+/// The log is being written or removed, so a crash may have left only a part of it.
+const UNFINISHED: &str = "unfinished";
+/// The running node has met a voter with a log.
+const ABANDONED: &str = "abandoned";
+
+/// Restores `backup` if the directory has no data and no reachable voter has a log. Also cleans up
+/// after an interrupted or abandoned restore, so each start must call this.
+///
+/// # Errors
+/// Fails if a restore is due but the backup is unusable, or if the directory cannot be changed.
+pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), ServerError> {
+    let dir = &config.log_dir;
+    if backup.is_none() && !is_tentative(dir) || is_log_folder(dir) {
+        return Ok(());
+    }
+    directory::refuse_etcd_data(dir)?;
+    directory::create(dir)?;
+    let lock = lock_dir(dir)?;
+    let marker = fs::read_to_string(dir.join(MARKER)).ok();
+    let marker = marker.as_deref();
+    let meta = Meta::read(dir).map_err(FormatError::from)?;
+    let cannot_write = |source| FormatError::Io {
+        operation: "prepare the restore in",
+        path: dir.clone(),
+        source,
+    };
+    if has_data(config, meta.as_ref(), marker) {
+        if backup.is_some() {
+            tracing::info!("the data directory already has data, so the node ignores --from");
+        }
+        return Ok(remove_file(dir, MARKER).map_err(cannot_write)?);
+    }
+    let is_complete = meta.is_some() && marker.is_some_and(|state| state != UNFINISHED);
+    let joins = marker == Some(ABANDONED) || has_living_quorum(config)?;
+    let Some(backup) = backup.filter(|_| !joins) else {
+        if marker.is_some() && (joins || !is_complete) {
+            discard(config).map_err(cannot_write)?;
+            remove_file(dir, MARKER).map_err(cannot_write)?;
+        }
+        return Ok(());
+    };
+    let hash = match check_backup(backup) {
+        Ok(hash) if is_complete && marker == Some(&hash) => return Ok(()),
+        Ok(hash) => hash,
+        Err(_) if is_complete && !backup.exists() => return Ok(()),
+        Err(cause) => return Err(unusable(backup, &*cause)),
+    };
+    discard(config).map_err(cannot_write)?;
+    drop(lock);
+    tracing::info!(
+        "restoring {}. The quorum begins when all listed voters have restored the same backup",
+        backup.display()
+    );
+    directory::format_if_empty(config, Some(backup))?;
+    Ok(write_durably(dir, MARKER, hash.as_bytes()).map_err(cannot_write)?)
+}
+
+/// Returns whether the node in `dir` was started with a tentative restore.
+#[must_use]
+pub fn is_tentative(dir: &Path) -> bool {
+    dir.join(MARKER).exists()
+}
+
+/// Makes the next start discard the tentative restore in `dir`.
+///
+/// # Errors
+/// Fails if the marker cannot be written.
+pub fn abandon(dir: &Path) -> io::Result<()> {
+    write_durably(dir, MARKER, ABANDONED.as_bytes())
+}
+
+/// Returns whether the directory may hold more than an empty log or a tentative restore. Unreadable
+/// files count as data, and the rest of the start reports them.
+fn has_data(config: &ServerConfig, meta: Option<&Meta>, marker: Option<&str>) -> bool {
+    let log = config.topic_dir();
+    let Some(meta) = meta else {
+        return marker != Some(UNFINISHED) && !log_files(&log).is_ok_and(|all| all.is_empty());
+    };
+    let Ok(stored) = read_history(&FileDisk, &log) else {
+        return true;
+    };
+    let is_at_origin = || {
+        Remains::read(&log, DirectoryId(meta.directory_id))
+            .is_ok_and(|found| found.survivor.last_epoch <= stored.origin_epoch)
+    };
+    let was_restored_by_hand = stored.history.origin != 0 && marker.is_none();
+    meta.known_cluster_id().is_some()
+        || meta.node_id != config.node_id
+        || stored.history.id != 0
+        || was_restored_by_hand
+        || stored.gap == Gap::Settled && !is_at_origin()
+}
+
+fn has_living_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
+    let security = security_of_node(&config.security).map_err(security_error(config))?;
+    let voter = voter_with_log(config, &security);
+    if let Some(id) = voter {
+        tracing::warn!(
+            "node {id} still has a log, so this node does not restore the backup and joins as an \
+             observer. To restore, stop all voters and empty their data directories first"
+        );
+    }
+    Ok(voter.is_some())
+}
+
+/// Validates a backup, and returns a hash of the file.
+fn check_backup(path: &Path) -> Result<String, Box<dyn Error>> {
+    let mut file = File::open(path)?;
+    let info = inspect_snapshot(path, &mut drop)?.info;
+    if let Some(state) = state_in_snapshot(path, info.id.offset)? {
+        Spec::check(None, &state)?;
+    }
+    let (mut hasher, mut buffer) = (DefaultHasher::new(), vec![0; 1 << 20]);
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(format!("{:016x}", hasher.finish())),
+            count => hasher.write(&buffer[..count]),
+        }
+    }
+}
+
+fn unusable(backup: &Path, cause: &dyn Error) -> ServerError {
+    let source = io::Error::other(format!(
+        "{cause}. The data directory is empty, and no other voter with a log responds. Correct \
+         --from, or remove it if this node should join an existing quorum"
+    ));
+    ServerError::Format(FormatError::Io {
+        operation: "restore",
+        path: backup.to_owned(),
+        source,
+    })
+}
+
+/// Removes the log and the identity of a directory without data. The operator's files stay.
+fn discard(config: &ServerConfig) -> io::Result<()> {
+    let (dir, log) = (&config.log_dir, config.topic_dir());
+    write_durably(dir, MARKER, UNFINISHED.as_bytes())?;
+    remove_file(dir, FILE_NAME)?;
+    if log.exists() {
+        log_files(&log)?.iter().try_for_each(fs::remove_file)?;
+        sync_dir(&log)?;
+    }
+    forget_restore(dir)?;
+    sync_dir(dir)
+}
+
+/// Lists the entries of a log directory that would prevent formatting it.
+fn log_files(log: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    if log.try_exists()? {
+        for entry in fs::read_dir(log)? {
+            let name = entry?.file_name();
+            if name != "lost+found" && !name.to_string_lossy().starts_with("partition.metadata") {
+                files.push(log.join(name));
+            }
+        }
+    }
+    Ok(files)
+}
+
+fn remove_file(dir: &Path, name: &str) -> io::Result<()> {
+    match fs::remove_file(dir.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| sync_dir(dir)),
+    }
+}

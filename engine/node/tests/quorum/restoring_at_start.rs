@@ -1,0 +1,176 @@
+//! Checks that `quorate start --from` restores a lost quorum, and never replaces a living one.
+
+use crate::common::{Started, TOPIC, TestResult};
+use rustix::process::Signal;
+use std::fs;
+
+const ALL: [u16; 3] = [1, 2, 3];
+const RESTORING: &str = "have restored the same backup";
+const OBSERVING: &str = "joins as an observer";
+
+/// Returns a quorum in which `color` is `new`, and the path of a backup in which it is `old`.
+fn quorum_with_backup() -> TestResult<(Started, String)> {
+    let mut nodes = Started::new(3)?;
+    for id in ALL {
+        nodes.start_new(id, &[]);
+    }
+    nodes.put("color", "old");
+    let backup = save(&nodes, "backup");
+    write_new_color(&nodes);
+    Ok((nodes, backup))
+}
+
+fn save(nodes: &Started, name: &str) -> String {
+    let path = nodes.dir(1).with_file_name(name).display().to_string();
+    nodes.until_done(&["snapshot", "save", &path]);
+    path
+}
+
+fn write_new_color(nodes: &Started) {
+    nodes.put("color", "new");
+    nodes.wait_for_voters();
+    for id in ALL {
+        nodes.wait_for_bootstrap(id);
+    }
+}
+
+fn wipe(nodes: &mut Started, ids: &[u16]) {
+    for &id in ids {
+        nodes.kill(id);
+        fs::remove_dir_all(nodes.dir(id)).expect("a directory to lose");
+    }
+}
+
+fn start_from(nodes: &mut Started, ids: &[u16], backup: &str) {
+    for &id in ids {
+        nodes.start_with(id, &["--from", backup]);
+    }
+}
+
+fn promote(nodes: &Started, observers: &[u16]) {
+    nodes.wait_for("the wiped nodes observe", || {
+        let described = nodes.describe();
+        let listed = described["observers"].as_array()?;
+        observers
+            .iter()
+            .all(|id| listed.iter().any(|one| one["id"] == *id))
+            .then_some(())
+    });
+    nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+}
+
+#[test]
+fn only_equal_backups_on_all_voters_restore_and_later_starts_ignore_the_file() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    let other = save(&nodes, "other");
+    wipe(&mut nodes, &ALL);
+    let refused = nodes.refused(1, &["--from", "missing"]);
+    assert!(
+        refused.stderr.contains("cannot restore missing"),
+        "{refused:?}"
+    );
+
+    // Kill node 1 during or just after its restore.
+    start_from(&mut nodes, &[1], &backup);
+    nodes.wait_for_log(1, RESTORING);
+    start_from(&mut nodes, &[1, 2], &backup);
+    start_from(&mut nodes, &[3], &other);
+    nodes.wait_for_log(3, "different backups");
+    start_from(&mut nodes, &[3], &backup);
+    assert_eq!(nodes.get("color"), "old");
+
+    write_new_color(&nodes);
+    fs::remove_file(&backup)?;
+    for id in ALL {
+        nodes.kill(id);
+    }
+    start_from(&mut nodes, &ALL, &backup);
+    assert_eq!(nodes.get("color"), "new");
+    Ok(())
+}
+
+#[test]
+fn one_wiped_voter_observes_whether_or_not_it_reaches_the_others_at_its_start() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    wipe(&mut nodes, &[3]);
+    start_from(&mut nodes, &[3], &backup);
+    nodes.wait_for_log(3, OBSERVING);
+    promote(&nodes, &[3]);
+    nodes.wait_for_voters();
+
+    wipe(&mut nodes, &[1]);
+    for id in [2, 3] {
+        nodes.pause(id);
+    }
+    start_from(&mut nodes, &[1], &backup);
+    nodes.wait_for_log(1, RESTORING);
+    for id in [2, 3] {
+        nodes.signal(id, Signal::CONT);
+    }
+    nodes.wait_for_log(1, OBSERVING);
+    promote(&nodes, &[1]);
+    assert_eq!(nodes.get("color"), "new");
+    Ok(())
+}
+
+#[test]
+fn two_wiped_voters_wait_for_an_unreachable_third_and_keep_its_newer_records() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    // The flag has stayed in the commands since an earlier restore of the same file.
+    wipe(&mut nodes, &ALL);
+    start_from(&mut nodes, &ALL, &backup);
+    write_new_color(&nodes);
+
+    nodes.pause(3);
+    wipe(&mut nodes, &[1, 2]);
+    start_from(&mut nodes, &[1, 2], &backup);
+    for id in [1, 2] {
+        nodes.wait_for_log(id, "continues after its gap");
+    }
+    start_from(&mut nodes, &[2], &backup);
+    nodes.wait_for_log(2, &format!("waiting for {}", nodes.list(&[3])));
+    nodes.signal(3, Signal::CONT);
+    for id in [1, 2] {
+        nodes.wait_for_log(id, OBSERVING);
+    }
+
+    for id in ALL {
+        nodes.kill(id);
+    }
+    let config = nodes
+        .dir(3)
+        .join("commands.properties")
+        .display()
+        .to_string();
+    let dir = nodes.dir(3).display().to_string();
+    nodes
+        .ask(&["recover", "--dir", &dir, "--config", &config])
+        .expect_success();
+    start_from(&mut nodes, &ALL, &backup);
+    promote(&nodes, &[1, 2]);
+    assert_eq!(nodes.get("color"), "new");
+    Ok(())
+}
+
+#[test]
+fn a_log_that_has_lost_its_identity_file_is_not_overwritten() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    for id in ALL {
+        nodes.kill(id);
+    }
+    fs::remove_file(nodes.dir(1).join("meta.properties"))?;
+    for _ in 0..2 {
+        let refused = nodes.refused(1, &["--from", &backup]);
+        assert!(
+            refused.stderr.contains("has no meta.properties"),
+            "{refused:?}"
+        );
+    }
+    assert!(
+        nodes
+            .dir(1)
+            .join(format!("{TOPIC}-0/{:020}.log", 0))
+            .exists()
+    );
+    Ok(())
+}
