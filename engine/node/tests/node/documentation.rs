@@ -130,9 +130,9 @@ fn every_test_that_the_page_of_cases_names_is_there() {
 
 /// Each row of the table links to source files, and the link text names a test in that file.
 #[test]
-fn every_guarantee_of_the_readme_names_a_test() {
-    let readme = Page::read("README.md").text;
-    let table = readme
+fn every_guarantee_names_a_test() {
+    let page = Page::read("docs/guarantees.md").text;
+    let table = page
         .lines()
         .skip_while(|line| !line.starts_with("| guarantee |"));
     let rows = Vec::from_iter(table.skip(2).take_while(|line| line.starts_with('|')));
@@ -143,6 +143,7 @@ fn every_guarantee_of_the_readme_names_a_test() {
         assert!(!links.is_empty(), "{row} names no test");
         for (words, rest) in links {
             let (file, _) = rest.split_once(')').expect("the end of a link");
+            let file = file.trim_start_matches("../");
             let function = format!("fn {}(", words.replace(' ', "_"));
             assert!(
                 Page::read(file).text.contains(&function),
