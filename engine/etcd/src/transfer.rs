@@ -34,7 +34,7 @@ enum Command {
     Import {
         #[command(flatten)]
         source: Source,
-        /// The new file
+        /// The file to create
         file: PathBuf,
         /// Leave out the users and roles. All clients can then read and write all keys
         #[arg(long)]
@@ -42,13 +42,14 @@ enum Command {
     },
     /// Prepare the data directory of one member. Each member of the new cluster needs the same file
     Restore {
-        /// A file of `etcdctl snapshot save`, from etcd or from quorate-etcd, or of `import`
+        /// A file written by `import`, or by `etcdctl snapshot save` on etcd or quorate-etcd
         file: PathBuf,
         /// A new or empty directory
         #[arg(long)]
         data_dir: PathBuf,
-        /// Raise the revision by this much, or by the clock for a million up to a trillion.
-        /// Default: 0 for a snapshot of etcd or a finished import, and by the clock for other files
+        /// Amount to add to the revision. From a million up to a trillion, the revision jumps to a
+        /// number derived from the clock instead. The default is 0 for an etcd snapshot or a
+        /// finished import, and that jump for other files
         #[arg(long, value_parser = clap::value_parser!(i64).range(0..1 << 60))]
         bump_revision: Option<i64>,
         /// Accept a file without a correct hash, such as a copy of etcd's member/snap/db

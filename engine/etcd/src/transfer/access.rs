@@ -7,13 +7,13 @@ use clap::Args;
 
 #[derive(Args, Clone)]
 pub struct Access {
-    /// The authority of the servers, for https
+    /// The CA certificate that verifies the servers, for https
     #[arg(long, value_name = "FILE")]
     cacert: Option<String>,
     /// The certificate of this client
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<String>,
-    /// Its key
+    /// The private key of the client certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<String>,
     /// Log in as a user with the role root. Default: $ETCDCTL_USER
