@@ -18,26 +18,34 @@ macro_rules! limits {
 }
 
 limits! {
-    Connections "connections" "refused a connection. Find the client that opens so many"
-    Calls "calls" "refused a call, because too many are in flight. Let clients send fewer at once"
-    Streams "streams" "refused a stream, because too many are open. Let watches share streams"
+    Connections "connections"
+        "refused a connection, because too many are open. Look for a client that leaks connections"
+    Calls "calls" "refused a call, because too many are in flight. Reduce client concurrency"
+    Streams "streams"
+        "refused a stream, because too many are open. Multiplex watches over fewer streams"
     Renewals "keep_alive_streams"
-        "refused a stream of KeepAlive or Health, because too many are open. Let leases share one"
+        "refused a stream for KeepAlive or Health, because too many are open. Renew several leases \
+         over one stream"
     Backups "backups" "refused a backup, because too many are running. Try again later"
     Requests "request_bytes"
-        "refused a request, because too many bytes of requests wait. Let clients send less at once"
+        "refused a request, because pending requests have reached their memory limit. Send fewer \
+         or smaller requests at a time"
     Backlog "stream_request_bytes"
-        "ended a stream, because too many bytes of requests wait. Its client must read responses"
-    Lists "lists" "a large response waits for memory. Let clients read their keys in pages"
-    Chunks "response_bytes" "a response waits, because a connection is read too slowly"
+        "closed a stream, because its pending requests use too much memory. Check that the client \
+         reads its responses"
+    Lists "lists" "a large response is waiting for memory. Paginate large range requests"
+    Chunks "response_bytes"
+        "a response is delayed, because a client is reading from its connection too slowly"
     Compacted "compacted_events"
-        "ended a watch stream that is read too slowly, to free its compacted events"
-    SlowCall "slow_call" "ended a call whose client has stopped reading its response"
-    SlowConnection "slow_connection" "closed a connection that is read too slowly"
-    SlowRequest "slow_request" "ended a call whose request did not arrive in time"
-    Watches "watches" "refused a watch, because there are too many. Spread them over more members"
+        "closed the watch stream of a slow client, to free the compacted events that it still held"
+    SlowCall "slow_call" "canceled a call whose client has stopped reading its response"
+    SlowConnection "slow_connection" "closed a connection whose client was reading too slowly"
+    SlowRequest "slow_request" "canceled a call whose request did not arrive in time"
+    Watches "watches"
+        "refused a watch, because too many are open. Spread the watches over more members"
     WrongLogin "wrong_login" "refused a login with a wrong user name or password"
-    WatchQueue "watch_queue" "a watch is read too slowly, so it continues from the history"
+    WatchQueue "watch_queue"
+        "a slow watcher has fallen behind, and will catch up from the event history"
 }
 
 struct Hits {

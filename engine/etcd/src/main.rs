@@ -17,7 +17,7 @@ fn run() -> Result<(), Box<dyn Error>> {
         .skip(1)
         .map(|one| one.into_string())
         .collect();
-    let arguments = arguments.map_err(|one| format!("{one:?} is not in UTF-8"))?;
+    let arguments = arguments.map_err(|one| format!("the argument {one:?} is not in UTF-8"))?;
     let has = |words: &[&str]| arguments.iter().any(|one| words.contains(&one.as_str()));
     if arguments
         .first()

@@ -53,13 +53,13 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     certificates_among_blocks(&text(path)?)
         .ok()
         .filter(|all| !all.is_empty())
-        .ok_or_else(|| format!("{path} has no whole certificate in PEM"))
+        .ok_or_else(|| format!("{path} has no complete certificate in PEM format"))
 }
 
 impl Files {
     fn with_key(&self, chain: Vec<CertificateDer<'static>>) -> Result<Arc<CertifiedKey>, String> {
         let key = private_key(&text(&self.key)?, None)
-            .map_err(|_| format!("{} has no unencrypted private key in PEM", self.key))?;
+            .map_err(|_| format!("{} has no unencrypted private key in PEM format", self.key))?;
         certified_key(chain, key)
             .map_err(|error| format!("cannot use {} with {}: {error}", self.cert, self.key))
     }
@@ -112,7 +112,9 @@ impl Files {
             return Err(format!("{path} has expired on {end}. Renew it"));
         }
         if usage.is_some_and(|usage| !allows(usage.value) && !usage.value.any) {
-            return Err(format!("{path} lacks the usage {purpose}. Make it again"));
+            return Err(format!(
+                "{path} lacks the usage {purpose}. Reissue the certificate with that usage"
+            ));
         }
         self.with_key(chain)
     }
@@ -185,7 +187,7 @@ impl Files {
                     let result = load(&self);
                     schedule.on_loaded(result.is_ok());
                     if has_changed && let Err(error) = result {
-                        tracing::warn!("{error}. Its earlier contents stay in use");
+                        tracing::warn!("{error}. The previously loaded contents stay in use");
                     }
                 }
             }

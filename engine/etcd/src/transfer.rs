@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf, absolute};
 #[derive(Parser)]
 #[command(
     name = "quorate-etcd",
-    about = "Without a command it runs a member. See --help"
+    about = "Without a command, quorate-etcd runs a cluster member. See --help"
 )]
 enum Command {
     /// Copy a running etcd into a file for `restore`, with its revisions, leases and users
@@ -162,7 +162,10 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
 
 async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> Result<(), String> {
     if file.exists() {
-        return Err(format!("{} exists. Name a new file", file.display()));
+        return Err(format!(
+            "{} exists. Choose a file name that is not in use",
+            file.display()
+        ));
     }
     // This also verifies that the directory is writable before the source is frozen.
     let scratch = absolute(file).and_then(|file| tempfile::tempfile_in(file.with_file_name(".")));
@@ -243,7 +246,7 @@ async fn upgrade(Endpoint { endpoint, access }: &Endpoint, version: u32) -> Resu
     let call = client.call::<Upgrade>("quorate.Quorate/Upgrade", &request);
     let response = call.await.map_err(|error| match error.code {
         error::UNIMPLEMENTED => format!(
-            "{endpoint} does not know this command. Run this release of quorate-etcd on all \
+            "{endpoint} does not support this command. Run this release of quorate-etcd on all \
              members first"
         ),
         _ => format!("cannot upgrade {endpoint}: {}", explained(&error)),

@@ -38,7 +38,7 @@ impl FromStr for Url {
     fn from_str(text: &str) -> Result<Self, String> {
         if socket_path(text).is_some() {
             return Err(format!(
-                "{text:?} is a Unix socket, and a member has those only for its clients. Use \
+                "{text:?} is a Unix socket, which a member supports only for its clients. Use \
                  http://HOST:PORT or https://HOST:PORT"
             ));
         }
@@ -112,7 +112,7 @@ impl FromStr for ClientUrl {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match socket_path(text) {
-            Some((_, "")) => Err(format!("{text:?} names no file. Write unix:///PATH")),
+            Some((_, "")) => Err(format!("{text:?} has no socket path. Use unix:///PATH")),
             Some((is_tls, path)) => Ok(Self::Unix {
                 is_tls,
                 path: path.to_owned(),

@@ -108,13 +108,14 @@ impl Error {
         NO_PERMISSION INVALID_ARGUMENT "permission not given"
         PERMISSION_NOT_GRANTED FAILED_PRECONDITION "permission is not granted to the role"
         INVALID_AUTH_CHANGE INVALID_ARGUMENT "invalid auth management"
-        AUTH_FULL RESOURCE_EXHAUSTED "users and roles would take more than 32 MiB. Remove some"
+        AUTH_FULL RESOURCE_EXHAUSTED "users and roles would exceed the limit of 32 MiB. Remove \
+                                      some users or roles first"
         NO_VOTE UNAVAILABLE
             "this member is listed as a voter, but its vote does not count yet. Stop no other \
              member until this one is healthy"
         NEEDS_UPGRADE FAILED_PRECONDITION
-            "this cluster can still go back to quorate-etcd 0.3, which lacks this call. When all \
-             members run this release, run `quorate-etcd upgrade --endpoint URL`"
+            "this cluster can still be downgraded to quorate-etcd 0.3, which does not support this \
+             call. When all members run this release, run `quorate-etcd upgrade --endpoint URL`"
     }
 
     /// The error returned when the deadline set by the client has passed.

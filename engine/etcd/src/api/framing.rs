@@ -52,7 +52,7 @@ pub fn timeout_of(value: &[u8]) -> Result<Duration> {
         let text = String::from_utf8_lossy(value);
         Error::new(
             INTERNAL,
-            format!("malformed grpc-timeout: {text:.20}. Write it like 5S"),
+            format!("malformed grpc-timeout: {text:.20}. Use a number and a unit, such as 5S"),
         )
     })
 }
@@ -124,7 +124,10 @@ impl Framer {
             .take(self.bytes_max as u64 + 1)
             .read_to_end(&mut plain);
         read.map_err(|error| {
-            Error::new(INTERNAL, format!("grpc: the message is no gzip: {error}"))
+            Error::new(
+                INTERNAL,
+                format!("grpc: the message is not valid gzip: {error}"),
+            )
         })?;
         self.check(plain.len()).map(|()| plain.into())
     }

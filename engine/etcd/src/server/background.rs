@@ -124,8 +124,8 @@ fn warn_of_missing_votes(member: &Member) {
         if matches!(membership.phase(id), Phase::Joining | Phase::Emptied) {
             tracing::warn!(
                 "there is no leader, and member {id:x} cannot vote until it has caught up with \
-                 one. Start the other voters. If most are lost for good, stop all members and \
-                 start one that has its data with --force-new-cluster"
+                 one. Start the other voters. If a majority is permanently lost, stop all members \
+                 and start one that still has its data with --force-new-cluster"
             );
         }
     }

@@ -40,7 +40,9 @@ impl Write for Blobs {
 pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
     // A backup must still be possible after the cluster has lost its quorum.
     if call.member.catch_up().await.is_err() {
-        tracing::warn!("this member reaches no majority, so its backup may lack the last writes");
+        tracing::warn!(
+            "this member cannot reach a majority, so its backup may lack the latest writes"
+        );
     }
     let mut store = call.member.state().await?.store.clone();
     store.auth.check_root(&call.caller)?;

@@ -150,7 +150,7 @@ impl Acceptor {
             // Plain I/O errors are not logged, because health probes connect and disconnect at
             // once.
             Ok(Err(error)) => explain(error.get_ref()?.downcast_ref()?),
-            Err(_) => format!("the handshake of TLS took more than {DEADLINE:?}"),
+            Err(_) => format!("the TLS handshake took more than {DEADLINE:?}"),
         };
         self.log(client, cause);
         None
@@ -192,9 +192,10 @@ fn explain(error: &Error) -> String {
         Error::NoCertificatesPresented => "the client has sent no certificate",
         Error::InvalidCertificate(Other(cause)) => match &*cause.to_string() {
             "UnsupportedCertVersion" => {
-                "the client's certificate has X.509 version 1. Make it again with an extension"
+                "the client's certificate has X.509 version 1. Reissue it with an extension, which \
+                 makes it version 3"
             }
-            "CaUsedAsEndEntity" => "the client's certificate has CA:TRUE. Make one with CA:FALSE",
+            "CaUsedAsEndEntity" => "the client's certificate has CA:TRUE. Reissue it with CA:FALSE",
             other => return other.to_owned(),
         },
         Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
@@ -212,12 +213,12 @@ fn explain(error: &Error) -> String {
         Error::InvalidCertificate(UnsupportedSignatureAlgorithmContext { .. }) => {
             "the client's certificate has a weak or unknown signature. Sign it again with -sha256"
         }
-        Error::InvalidMessage(_) => "the client does not speak TLS. Let it use https",
+        Error::InvalidMessage(_) => "the client does not speak TLS. Configure it with an https URL",
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
             "the client offers no allowed cipher suite. See --cipher-suites"
         }
         Error::AlertReceived(alert) => {
-            return format!("the client has ended the handshake with the alert {alert:?}");
+            return format!("the client aborted the handshake with the alert {alert:?}");
         }
         other => return other.to_string(),
     };

@@ -21,25 +21,25 @@ const RENAMED: [[&str; 4]; 4] = [
         "quorate_log_sync_seconds",
         "etcd_disk_wal_fsync_duration_seconds",
         "histogram",
-        "Writing and flushing one group of records to the log.",
+        "Time to write and flush one group of records to the log.",
     ],
     [
         "quorate_log_write_seconds",
         "etcd_disk_backend_commit_duration_seconds",
         "histogram",
-        "Writing one group of records to the log. There is no second store on disk.",
+        "Time to write one group of records to the log. There is no separate backend database.",
     ],
     [
         "quorate_peer_sent_bytes_total",
         "etcd_network_peer_sent_bytes_total",
         "counter",
-        "Bytes sent to all peers together.",
+        "Total bytes sent to all peers.",
     ],
     [
         "quorate_peer_received_bytes_total",
         "etcd_network_peer_received_bytes_total",
         "counter",
-        "Bytes received from all peers together.",
+        "Total bytes received from all peers.",
     ],
 ];
 
@@ -176,7 +176,7 @@ fn write_process(text: &mut Text) {
     ] {
         let name = format!("etcd_network_client_grpc_{direction}_bytes_total");
         text.line(format_args!(
-            "# HELP {name} Bytes {direction} on the clients' connections of HTTP/2."
+            "# HELP {name} Bytes {direction} on HTTP/2 client connections."
         ));
         text.one("counter", &name, bytes.load(Ordering::Relaxed));
     }

@@ -31,7 +31,7 @@ impl Passwords {
     /// `hashed`, decodes that from base64 instead.
     pub async fn hash(&self, password: String, hashed: &str) -> Result<Bytes> {
         if password.is_empty() && !hashed.is_empty() {
-            let wrong = |_| Error::new(INVALID_ARGUMENT, "hashedPassword is not in base64");
+            let wrong = |_| Error::new(INVALID_ARGUMENT, "hashedPassword is not valid base64");
             return BASE64_STANDARD
                 .decode(hashed)
                 .map(Bytes::from)

@@ -35,7 +35,7 @@ pub enum Departure {
 /// Waits until the member has caught up with its cluster, and has finished any forced recovery.
 pub async fn catch_up(member: &Member) {
     while let Err(error) = member.node.read(|_| ()).await {
-        tracing::warn!("this member serves no keys yet: {error}");
+        tracing::warn!("this member cannot serve keys yet: {error}");
         sleep(5 * TICK).await;
     }
     while member.version() == 0 || !is_alone_if_forced(member).await {
@@ -184,8 +184,8 @@ async fn announce(member: &Member, is_voter: bool, phase: Phase, round: u64) -> 
     }
     if own.is_learner && phase == Phase::Guest {
         tracing::warn!(
-            "member {0:x} is no voter. `etcdctl member add`, `etcdctl member promote {0:x}` or \
-             `quorate quorum reassign` makes it one",
+            "member {0:x} is not a voter. To make it one, run `etcdctl member add`, `etcdctl \
+             member promote {0:x}` or `quorate quorum reassign`",
             own.id
         );
     }

@@ -113,11 +113,12 @@ pub fn metrics(own_id: u64) -> String {
     const TIME: &str = "etcd_network_peer_round_trip_time_seconds";
     const FAILURES: &str = "etcd_network_peer_sent_failures_total";
     let mut times = format!(
-        "# HELP {TIME} A TCP connect to the peer port of a member, every 2 s.\n\
+        "# HELP {TIME} TCP connect time to a member's peer port, probed every 2 s.\n\
          # TYPE {TIME} histogram\n"
     );
     let mut failures = format!(
-        "# HELP {FAILURES} Such connects that failed, or whose member the leader did not hear.\n\
+        "# HELP {FAILURES} Peer probes that failed, or whose member was out of contact with the \
+         leader.\n\
          # TYPE {FAILURES} counter\n"
     );
     let mut active = format!("# TYPE {ACTIVE} gauge\n");

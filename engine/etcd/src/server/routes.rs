@@ -23,7 +23,8 @@ use std::time::Duration;
 
 /// The error message for calls that carry an `Origin` header. They are rejected because any web
 /// page can make a browser send a POST.
-const FROM_WEB_PAGE: &str = "quorate-etcd takes no calls from web pages. Remove the header Origin";
+const FROM_WEB_PAGE: &str =
+    "quorate-etcd does not accept requests from web pages. Remove the Origin header";
 
 /// The names of the gRPC headers that require a leader and carry the auth token.
 const GRPC_KEYS: [&str; 2] = ["hasleader", "token"];
@@ -95,7 +96,7 @@ fn classify(connection: &Connection, request: &Request<Inlet>) -> RequestKind {
         let unknown = || {
             Error::new(
                 UNIMPLEMENTED,
-                format!("quorate-etcd has no call {path:.80}"),
+                format!("quorate-etcd does not implement {path:.80}"),
             )
         };
         let found = table::find(Format::Grpc, path).filter(|_| request.uri().query().is_none());

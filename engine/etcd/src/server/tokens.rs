@@ -44,7 +44,7 @@ impl Tokens {
         for option in rest.split_terminator(',') {
             let (name, value) = option
                 .split_once('=')
-                .ok_or("each option needs NAME=VALUE")?;
+                .ok_or("each option must have the form NAME=VALUE")?;
             if options.insert(name.trim(), value.trim()).is_some() {
                 return Err(format!("{name} is given twice"));
             }
@@ -61,8 +61,8 @@ impl Signer {
     fn of(mut options: BTreeMap<&str, &str>) -> std::result::Result<Self, String> {
         let mut take = |name| options.remove(name).filter(|value| !value.is_empty());
         let algorithm: Algorithm = (take("sign-method").and_then(|name| name.parse().ok())).ok_or(
-            "set sign-method to HS256, RS256 or PS256, one of these with 384 or 512, ES256, ES384 \
-             or EdDSA",
+            "set sign-method to HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, \
+             ES256, ES384 or EdDSA",
         )?;
         let ttl = take("ttl").map(humantime::parse_duration).transpose();
         let ttl = ttl.map_err(|error| format!("ttl: {error}"))?;
@@ -160,7 +160,7 @@ fn private_key(
         Ed25519KeyPair, KeyPair, RsaKeyPair,
     };
     let der = PrivateKeyDer::from_pem_slice(&crate::tls::read(path)?)
-        .map_err(|_| format!("{path} has no unencrypted private key in PEM"))?;
+        .map_err(|_| format!("{path} has no unencrypted private key in PEM format"))?;
     let der = der.secret_der();
     let both = || match family {
         AlgorithmFamily::Rsa => {
@@ -213,5 +213,5 @@ fn public_key(path: &str) -> std::result::Result<Vec<u8>, String> {
         (block.label == "RSA PUBLIC KEY").then_some(block.contents)
     };
     (of_key().or_else(of_certificate).or_else(of_rsa))
-        .ok_or_else(|| format!("{path} has no public key and no certificate in PEM"))
+        .ok_or_else(|| format!("{path} has no public key and no certificate in PEM format"))
 }

@@ -66,7 +66,8 @@ impl Leadership {
             .retain(|_, at| at.elapsed() < INVITATION_INTERVAL);
         for id in membership.unsettled() {
             if let Ok(Err(error)) = timeout(STEP_TIMEOUT, self.advance(member, id)).await {
-                tracing::debug!(%error, "a change of member {id:x} must wait");
+                tracing::debug!(%error, "the membership change for member {id:x} cannot proceed \
+                                         yet");
                 sleep(4 * TICK).await;
             }
         }
@@ -95,7 +96,7 @@ impl Leadership {
             }
             Some(Step::RemoveVoter) => {
                 remove_voter(member, node_id, membership.phase(id)).await?;
-                tracing::info!("member {id:x} is no voter any more");
+                tracing::info!("member {id:x} is no longer a voter");
             }
             Some(Step::Invite) => {
                 self.invited_at.entry(id).or_insert_with(|| {

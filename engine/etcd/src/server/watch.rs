@@ -206,7 +206,8 @@ async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Erro
     for (id, revision) in reached.into_iter().filter(|(_, revision)| *revision > 0) {
         sink.send(call.reply(&response(call, id, revision))).await?;
     }
-    let text = format!("a watch has lost its right ({cause}). Log in, and resume the watches");
+    let text =
+        format!("a watch has lost its permission ({cause}). Log in again, and resume the watches");
     Err(Error::new(UNAVAILABLE, text))
 }
 

@@ -30,12 +30,16 @@ pub struct Cluster {
 fn members(text: &str) -> Result<BTreeMap<String, Url>, String> {
     let mut members = BTreeMap::<String, Url>::new();
     for entry in text.split_terminator(',') {
-        let (name, url) = entry.split_once('=').ok_or("each member needs NAME=URL")?;
+        let (name, url) = entry
+            .split_once('=')
+            .ok_or("each member must have the form NAME=URL")?;
         let (name, url): (_, Url) = (name.trim(), url.parse()?);
         let others = members.iter().filter(|(other, _)| *other != name);
         for (other, its_url) in others {
             if node_id(other) == node_id(name) {
-                return Err(format!("{name} and {other} would have one id. Rename one"));
+                return Err(format!(
+                    "the names {name} and {other} map to the same member id. Rename one of them"
+                ));
             } else if *its_url == url {
                 return Err(format!("{name} and {other} have the same URL. Correct one"));
             }
@@ -59,8 +63,8 @@ fn listener(flags: &Flags, called: Option<&Url>) -> Result<Url, String> {
     };
     let found = all.iter().find(|url| Some(*url) == called);
     let found = found.or(all.iter().find(takes_any_host));
-    let found =
-        found.ok_or("--listen-peer-urls needs one URL, or the advertised one among them")?;
+    let found = found
+        .ok_or("--listen-peer-urls must be a single URL, or include the advertised peer URL")?;
     tracing::warn!("this member listens for peers only on {found}");
     Ok(found.clone())
 }
@@ -180,7 +184,8 @@ impl Cluster {
             .chain([&self.advertised]);
         if let Some(other) = all.find(|url| url.is_tls != listener.is_tls) {
             return Err(format!(
-                "the peers {listener} and {other} differ. Use https for all, or for none"
+                "the peer URLs {listener} and {other} use different schemes. Use https for all \
+                 peers, or for none"
             ));
         }
         let mut all = others.chain([listener, &self.advertised]);
@@ -191,7 +196,10 @@ impl Cluster {
             );
         }
         if self.first.joins && self.others.is_empty() {
-            return Err("a member that joins needs the others in --initial-cluster".to_owned());
+            return Err(
+                "to join an existing cluster, list its other members in --initial-cluster"
+                    .to_owned(),
+            );
         }
         Ok(())
     }

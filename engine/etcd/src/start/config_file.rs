@@ -63,7 +63,7 @@ pub fn entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
             "peertlsinfo" => |key| key.replace("crlfile", "peer-crl-file"),
             "discovery-config" if uses_discovery(value) => {
                 return Err(format!(
-                    "{key} is not supported. Name the members in initial-cluster"
+                    "{key} is not supported. List the members in initial-cluster"
                 ));
             }
             "discovery-config" => continue,

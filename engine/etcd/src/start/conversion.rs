@@ -38,7 +38,7 @@ pub struct Found {
 pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     layout::check_depth(dir)?;
     if ["snap", "wal"].iter().any(|name| dir.join(name).exists()) {
-        return Err(refusal(dir, "it has the layout of etcd 2"));
+        return Err(refusal(dir, "it uses the etcd 2 directory layout"));
     }
     if dir.join(RESTORING).exists() {
         return Err(format!(
@@ -108,7 +108,8 @@ fn set_unfinished_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
         let aside = move_aside(files, "unfinished", &[ENGINE_LOG.into()]);
         let aside = aside.map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
         tracing::warn!(
-            "the first start was interrupted, and begins again. Remove {} once the cluster serves",
+            "the first start was interrupted, so initialization starts over. Remove {} once the \
+             cluster is serving requests",
             aside.display()
         );
     }
@@ -132,9 +133,10 @@ fn check_folder_fits(dir: &Path) -> Result<(), String> {
     match fits {
         true => Ok(()),
         false => Err(format!(
-            "the folder `member` in {} is an older copy or from another data directory, and \
-             holds no data itself. Use the whole directory that it came from, or put it into the \
-             folder `wiped-N` that has its files and start on that. To start empty, remove it",
+            "the `member` directory in {} is an older copy or from another data directory, and \
+             holds no data itself. Use the whole data directory that it came from, or move it into \
+             the `wiped-N` directory that holds its data files and use that as --data-dir. To \
+             start without data, remove `member`",
             dir.display()
         )),
     }
@@ -207,8 +209,8 @@ fn read_restored(dir: &Path, wal_dir: Option<&Path>) -> Result<(FirstFlags, Back
         && !is_wiped(dir)?
     {
         return Err(format!(
-            "{} has etcdutl's folder `member`, and also {name} of quorate-etcd. Move the folder \
-             into an empty directory, or remove it",
+            "{} contains both a `member` directory from etcdutl and {name} from quorate-etcd. Move \
+             `member` into an empty directory, or remove it",
             dir.display()
         ));
     }
@@ -247,7 +249,8 @@ fn convert(dir: &Path, initial_members: &FirstFlags, backup: &Backup) -> Result<
         keys = backup.store.keys.live(),
         revision = backup.store.keys.revision,
         members = initial_members.cluster,
-        "converted the directory of etcdutl. Remove the original in {} once the cluster serves",
+        "converted the directory that etcdutl restored. Remove the original in {} once the cluster \
+         is serving requests",
         aside.display()
     );
     Ok(())
@@ -266,8 +269,8 @@ pub fn reset_to_join(dir: &Path, layout: Layout, flags: &FirstFlags) -> Result<(
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
-        "this member joins its cluster with an empty directory. Its old data is in {}. Remove that \
-         folder once the member is healthy",
+        "this member is joining its cluster with an empty directory. Its old data is in {}. Remove \
+         that directory once the member is healthy",
         aside.display()
     );
     Ok(())
@@ -287,8 +290,8 @@ fn set_own_files_aside(dir: &Path) -> Result<(), String> {
     };
     let aside = steps().map_err(|error| format!("cannot clear {}: {error}", dir.display()))?;
     tracing::warn!(
-        "the folder `member` was removed or replaced, so the data next to it is not used. It is \
-         in {}. Remove that folder once the cluster serves",
+        "the `member` directory was removed or replaced, so the data next to it is not used. That \
+         data was moved to {}. Remove that directory once the cluster is serving requests",
         aside.display()
     );
     Ok(())

@@ -64,7 +64,7 @@ async fn wait_for_leader(
     let addresses = Vec::from_iter(addresses).join(",");
     loop {
         tracing::warn!(
-            "the folder `member` in {} is a copy, which may lack votes and writes. This member \
+            "the `member` directory in {} is a copy, which may lack votes and writes. This member \
              rejoins once it finds a leader of its cluster at {addresses}. If the members have \
              changed, update --initial-cluster. If only copies are left, stop all members, and \
              start the newest copy with --force-new-cluster",
@@ -136,7 +136,8 @@ pub async fn join_if_peer_has_copy(dir: &Path, cluster: &Cluster) -> Result<bool
     };
     tracing::warn!(
         "the member at {address} has a copy of a cluster's data, so this member joins that cluster \
-         and founds no new one. To start afresh, empty the data directories of both"
+         instead of bootstrapping a new one. To create a new cluster, empty the data directories \
+         of both members"
     );
     let flags = FirstFlags {
         joins: true,
@@ -165,10 +166,10 @@ async fn check_nobody_calls(dir: &Path, cluster: &Cluster) -> Result<(), String>
     };
     match timeout(LISTENING_TIME, call).await {
         Ok(Some(caller)) => Err(format!(
-            "the folder `member` in {} is a copy of a cluster's only member, but a peer at \
-             {caller} calls this member. To rejoin that peer, move the folder away, and start with \
-             --initial-cluster-state=existing. To restore the copy, stop all members and start \
-             with --force-new-cluster",
+            "the `member` directory in {} is a copy of a cluster's only member, but a peer at \
+             {caller} is connecting to this member. To rejoin that peer, move `member` away, and \
+             start with --initial-cluster-state=existing. To restore the copy, stop all members \
+             and start with --force-new-cluster",
             dir.display()
         )),
         _ => Ok(()),
@@ -178,7 +179,7 @@ async fn check_nobody_calls(dir: &Path, cluster: &Cluster) -> Result<(), String>
 /// Prepares a copy for the engine, which then opens it as after a crash.
 pub fn accept(dir: &Path) -> Result<(), String> {
     let _locks = conversion::lock(dir)?;
-    tracing::warn!("the folder `member` is a copy. Writes since that copy was taken are lost");
+    tracing::warn!("the `member` directory is a copy. Writes since that copy was taken are lost");
     let log = Layout::Nested.files(dir).join(ENGINE_LOG);
     quorate_engine::trim_live_copy(&log)
         .map_err(|error| format!("cannot prepare {}: {error}", log.display()))

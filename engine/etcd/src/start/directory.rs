@@ -82,7 +82,8 @@ pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
         Err(error) => Err(format!("cannot read {}: {error}", path.display())),
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             format!(
-                "{}: {error}. Remove it, and start with the first flags",
+                "cannot parse {}: {error}. Remove the file, and start the member with its original \
+                 flags",
                 path.display()
             )
         }),

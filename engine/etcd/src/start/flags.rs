@@ -54,7 +54,7 @@ const REFUSED: [(&str, &str); 2] = [
     ),
     (
         "discovery discovery-token discovery-endpoints discovery-srv discovery-srv-name proxy=off",
-        "Name the members in --initial-cluster",
+        "List the members in --initial-cluster",
     ),
 ];
 
@@ -130,9 +130,9 @@ impl Flags {
             if argument == "--" && arguments.peek().is_none() {
                 break;
             }
-            let flag = argument
-                .strip_prefix('-')
-                .ok_or_else(|| format!("{argument:?} is no flag and no command. See --help"))?;
+            let flag = argument.strip_prefix('-').ok_or_else(|| {
+                format!("{argument:?} is neither a flag nor a command. See --help")
+            })?;
             let (name, value) = flag
                 .split_once('=')
                 .map_or((flag, None), |(name, value)| (name, Some(value)));
@@ -247,7 +247,7 @@ impl Flags {
             counted().any(|known| known == name) || refused().any(|((known, _), _)| known == name);
         let items = match entry.items {
             Some(items) => items,
-            None if matters => return Err(format!("{key} needs a value, and no section")),
+            None if matters => return Err(format!("{key} needs a value, not a section")),
             None => Vec::new(),
         };
         let is_unclear = |item: &String| item.is_empty() || item.contains(',');

@@ -66,7 +66,7 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>,
     } else if members.iter().any(|one| one.id == member_id(cluster.id)) {
         // A renamed member keeps the ID derived from its original name.
         Err(format!(
-            "another member has the id of the name {name}. {remedy}"
+            "the name {name} maps to the id of another member. {remedy}"
         ))
     } else {
         Ok((None, layout))
@@ -83,8 +83,9 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
     if ![0, own].contains(&listing.cluster_id) {
         // Installer scripts search the log for the start of this message.
         tracing::error!(
-            "\"error\":\"cluster ID mismatch\": this directory is of the cluster {own:x}, and its \
-             peers are of {:x}. Correct their URLs, or empty the directory and add the member",
+            "\"error\":\"cluster ID mismatch\": this directory belongs to cluster {own:x}, but its \
+             peers belong to {:x}. Correct the peer URLs, or empty the directory and add the \
+             member",
             listing.cluster_id
         );
     }
@@ -127,8 +128,9 @@ pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster
         while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
             if let Some((address, true)) = report {
                 tracing::error!(
-                    "the member at {address} is of a cluster that has removed this one. If it was \
-                     started with --force-new-cluster, there are two clusters. Stop one of them"
+                    "the member at {address} belongs to a cluster that has removed this member. If \
+                     that member was started with --force-new-cluster, there are two clusters. \
+                     Stop one of them"
                 );
             }
         }
@@ -186,7 +188,8 @@ async fn ask(config: &Config, id: i32) -> Result<Listing, String> {
             Err(error) => tracing::warn!(
                 "this member waits for the cluster to join: {error}. It cannot vote until it has \
                  caught up with a leader. Check --initial-cluster, and start the other voters. If \
-                 most are lost for good, start one that has its data with --force-new-cluster"
+                 a majority is permanently lost, start one member that still has its data with \
+                 --force-new-cluster"
             ),
         }
         sleep(Duration::from_millis(500)).await;

@@ -46,8 +46,8 @@ impl Layout {
     pub fn found_in(dir: &Path) -> Result<Option<Self>, String> {
         match [Self::Flat, Self::Nested].map(|layout| layout.has_data(dir)) {
             [true, true] => Err(format!(
-                "{} has data both in the folder `member` and next to it, so two copies were \
-                 mixed. Put one whole copy into an empty directory",
+                "{} has data both in the `member` directory and next to it, so two copies were \
+                 mixed. Put one complete copy into an empty directory",
                 dir.display()
             )),
             [true, false] => Ok(Some(Self::Flat)),
@@ -109,7 +109,7 @@ impl Layout {
     pub fn order_move(self, dir: &Path) -> Result<(), String> {
         let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
         if device(&Self::Nested.files(dir)).is_some_and(|own| Some(own) != device(dir)) {
-            return Err("the folder `member` is on another file system".to_owned());
+            return Err("the `member` directory is on another file system".to_owned());
         }
         directory::write_whole(&self.marker(dir), |_| Ok(()))
     }

@@ -94,7 +94,7 @@ fn make(dir: &Path) -> Result<(), String> {
             let (random, starts) = (random_id(), 0);
             let mark = Mark { random, starts };
             write(dir, mark)
-                .map_err(|error| format!("cannot make {}/{MEMBER}: {error}", dir.display()))?;
+                .map_err(|error| format!("cannot create {}/{MEMBER}: {error}", dir.display()))?;
             mark
         }
     };

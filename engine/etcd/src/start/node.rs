@@ -28,8 +28,8 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
     let backup = dir.join(directory::BACKUP);
     if backup.exists() && (joins || !cluster.is_first_start) {
         return Err(format!(
-            "{} needs an empty directory and --initial-cluster-state=new. Give all members the \
-             same --initial-cluster",
+            "restoring {} needs an empty directory and --initial-cluster-state=new. Give all \
+             members the same --initial-cluster",
             backup.display()
         )
         .into());

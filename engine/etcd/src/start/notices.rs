@@ -33,8 +33,8 @@ pub fn duplicate(id: u64, name: &str) -> String {
 
 pub fn warn_of_empty_backups(dir: &Path) {
     tracing::warn!(
-        "a copy of the folder `member` is no backup, because the data lies next to it. Copy all of \
-         {}, or run `quorate-etcd upgrade --to 3` and restart each member",
+        "a copy of `member` is not a backup, because the data is stored next to that directory. \
+         Copy all of {}, or run `quorate-etcd upgrade --to 3` and restart each member",
         dir.display()
     );
 }

@@ -115,7 +115,7 @@ fn caller_files(flags: &Flags, own: Option<&Files>) -> Result<Option<Files>, &'s
             Err("--peer-client-cert-file and --peer-client-key-file need each other")
         }
         _ if own.is_none_or(|files| files.cert.is_empty()) => {
-            Err("--peer-client-cert-file needs peer URLs with https, and --peer-cert-file")
+            Err("--peer-client-cert-file needs https peer URLs and --peer-cert-file")
         }
         [cert, key] => Ok(Some(Files {
             cert: cert.to_owned(),

@@ -50,7 +50,7 @@ struct Wanted<'a> {
 }
 
 fn cannot_listen(url: &ClientUrl, error: io::Error) -> String {
-    format!("cannot listen on {url}: {error}. Free it, or name another URL")
+    format!("cannot listen on {url}: {error}. Free the address, or use another URL")
 }
 
 /// Opens the ports for clients and for metrics.
@@ -152,7 +152,7 @@ fn bind_all(
         let socket = socket?;
         let address = socket.local_addr()?;
         if url.tcp().is_some_and(|tcp| tcp.port == 0) {
-            tracing::info!(%address, "{url} has taken a free port");
+            tracing::info!(%address, "{url} was bound to a free port");
         }
         sockets.push(socket);
         // As in Go, 0.0.0.0 also covers IPv6, unless another URL binds IPv6 on this port.
@@ -160,7 +160,7 @@ fn bind_all(
             match bind((Ipv6Addr::UNSPECIFIED, address.port()).into(), true) {
                 Ok(socket) => sockets.push(socket),
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                    tracing::warn!("{url} serves only IPv4, because its port of IPv6 is in use");
+                    tracing::warn!("{url} serves only IPv4, because its IPv6 port is in use");
                 }
                 // This machine has no IPv6.
                 Err(_) => {}
@@ -188,7 +188,9 @@ fn bind(address: SocketAddr, is_one_family: bool) -> io::Result<TcpListener> {
 async fn bind_unix(path: &str) -> io::Result<UnixListener> {
     if let Ok(file) = fs::symlink_metadata(path) {
         if !file.file_type().is_socket() {
-            return Err(io::Error::other("this file exists, and is no socket"));
+            return Err(io::Error::other(
+                "the file already exists and is not a socket",
+            ));
         }
         let refused = UnixStream::connect(path).await.err();
         if refused.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {

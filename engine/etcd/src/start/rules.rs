@@ -14,7 +14,9 @@ pub fn of(flags: &Flags) -> Result<Rules, String> {
     let tokens = flags.parse("auth-token", |text| Tokens::of(text, ttl))?;
     let mut bcrypt_cost = flags.get("bcrypt-cost")?.unwrap_or(BCRYPT_COST);
     if !(4..=31).contains(&bcrypt_cost) {
-        tracing::warn!("--bcrypt-cost is not 4 to 31, so it counts as {BCRYPT_COST}");
+        tracing::warn!(
+            "--bcrypt-cost is outside the range 4 to 31, so {BCRYPT_COST} is used instead"
+        );
         bcrypt_cost = BCRYPT_COST;
     }
     Ok(Rules {

@@ -50,7 +50,12 @@ impl SelfSigned {
         if let Some(stored) = stored.and_then(|pair| Self::if_valid(pair, &dir, false)) {
             return Ok(stored);
         }
-        let failed = |cause| format!("cannot make a certificate for {}: {cause}", dir.display());
+        let failed = |cause| {
+            format!(
+                "cannot generate a certificate for {}: {cause}",
+                dir.display()
+            )
+        };
         let pair = generate(urls, years.clamp(1, YEARS_MAX));
         let pair = pair.map_err(|error| failed(error.to_string()))?;
         Self::if_valid(pair, &dir, true).ok_or_else(|| failed("check the clock".to_owned()))
@@ -90,9 +95,14 @@ impl SelfSigned {
         match self.is_new.then(write_all) {
             None => {}
             Some(Ok(())) => {
-                tracing::info!("made a self-signed certificate in {}", self.dir.display());
+                tracing::info!(
+                    "generated a self-signed certificate in {}",
+                    self.dir.display()
+                );
             }
-            Some(Err(error)) => tracing::warn!("{error}. The next start makes a new certificate"),
+            Some(Err(error)) => {
+                tracing::warn!("{error}. A new certificate will be generated at the next start")
+            }
         }
     }
 }

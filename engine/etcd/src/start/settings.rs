@@ -122,7 +122,9 @@ fn limits(flags: &Flags) -> Result<Limits, String> {
         .filter(|bytes| *bytes > 0)
         .unwrap_or(3 << 19);
     if request_bytes > REQUEST_BYTES_MAX {
-        tracing::warn!("--max-request-bytes counts as its maximum, {REQUEST_BYTES_MAX}");
+        tracing::warn!(
+            "--max-request-bytes exceeds the maximum, so {REQUEST_BYTES_MAX} is used instead"
+        );
     }
     let interval = flags
         .parse("watch-progress-notify-interval", |text| {

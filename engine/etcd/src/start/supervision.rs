@@ -45,7 +45,10 @@ impl Supervisor<'_> {
         if due != self.layout {
             match due.order_move(self.dir) {
                 Ok(()) => return Stop::NewLayout,
-                Err(cause) => tracing::warn!("the data stays where it is for now: {cause}"),
+                Err(cause) => tracing::warn!(
+                    "cannot change the layout of the data directory yet, so the data stays where \
+                     it is: {cause}"
+                ),
             }
         }
         let has_served = self.cluster.first.cluster_id.is_some();
@@ -69,7 +72,7 @@ impl Supervisor<'_> {
             && let Err(error) =
                 directory::update(&layout.files(dir), |first| first.cluster_id = Some(id))
         {
-            tracing::warn!("{error}. The next start tries again");
+            tracing::warn!("{error}. This will be retried at the next start");
         }
         if self.flags.has_root_password() && !member.machine.is_auth_enabled() {
             tracing::warn!(
@@ -97,7 +100,7 @@ impl Supervisor<'_> {
     /// running member keeps working when these are broken.
     fn check_start(&self) -> Result<(), String> {
         if conversion::is_wiped(self.dir)? || !self.layout.has_data(self.dir) {
-            return Err("its folder `member` is gone".to_owned());
+            return Err("its `member` directory is gone".to_owned());
         }
         if let Some(files) = Settings::of(self.flags)
             .map_err(|error| error.to_string())?

@@ -21,7 +21,7 @@ const ONLY_IN_GO: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA TLS_ECDHE_RSA_WIT
     TLS_RSA_WITH_AES_128_GCM_SHA256 TLS_RSA_WITH_AES_256_GCM_SHA384";
 
 pub fn no_certificate(side: &str) -> String {
-    format!("a URL with https needs --{side}cert-file and --{side}key-file, or --{side}auto-tls")
+    format!("an https URL needs --{side}cert-file and --{side}key-file, or --{side}auto-tls")
 }
 
 /// Reads the TLS flags with the prefix `side`, which is empty for clients or `peer-` for peers.
@@ -62,17 +62,19 @@ pub fn files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, 
         return Err(format!("--{guard} needs --{side}trusted-ca-file"));
     } else if !files.allowed_common_names.is_empty() && !files.allowed_host_names.is_empty() {
         let [_, common, host] = guards;
-        return Err(format!("--{common} excludes --{host}. Remove one"));
+        return Err(format!(
+            "--{common} and --{host} are mutually exclusive. Remove one of them"
+        ));
     } else if is_used && !is_auto && (files.cert.is_empty() || files.key.is_empty()) {
         return Err(no_certificate(side));
     } else if !is_used && (has_own || !files.authority.is_empty()) {
         return Err(format!(
-            "--{side}cert-file and the flags beside it would have no effect, because their \
-             listeners have http. Use https, or remove them"
+            "--{side}cert-file and the related TLS flags would have no effect, because their \
+             listeners use http. Use https, or remove these flags"
         ));
     }
     if wants_auto && !is_used {
-        tracing::warn!("--{side}auto-tls has no effect, because its listeners have http");
+        tracing::warn!("--{side}auto-tls has no effect, because its listeners use http");
     } else if wants_auto && has_own {
         tracing::warn!("--{side}auto-tls has no effect, because --{side}cert-file is given");
     }
@@ -122,12 +124,14 @@ fn limit_protocols(flags: &Flags, files: &mut Files, warns: bool) -> Result<(), 
         files.versions.remove(0);
         if files.versions.is_empty() {
             return Err(
-                "--cipher-suites has no supported suite of TLS 1.2. Add one with ECDHE \
-                        and GCM, or remove --tls-max-version"
+                "--cipher-suites has no supported suite for TLS 1.2. Add one with ECDHE and GCM, \
+                 or remove --tls-max-version"
                     .to_owned(),
             );
         } else if warns {
-            tracing::warn!("--cipher-suites has no supported suite of TLS 1.2, so TLS 1.2 is off");
+            tracing::warn!(
+                "--cipher-suites has no supported suite for TLS 1.2, so TLS 1.2 is disabled"
+            );
         }
     }
     Ok(())

@@ -36,20 +36,23 @@ pub async fn follow(
                     match check_start() {
                         Ok(()) => {
                             return tracing::warn!(
-                                "this member restarts its node, to be called at {new}"
+                                "this member is restarting its Raft node to advertise the new peer \
+                                 URL {new}"
                             );
                         }
                         Err(cause) => {
-                            tracing::error!("this member cannot restart its node: {cause}")
+                            tracing::error!("this member cannot restart its Raft node: {cause}")
                         }
                     }
                 }
-                tracing::warn!("the peers call this member at {new} from its next start");
+                tracing::warn!("this member will advertise the peer URL {new} from its next start");
                 own = Some(new);
             }
             Ok(_) => {}
             Err(error) => {
-                tracing::error!("{error}. Put the peer URLs of `member list` into the flags");
+                tracing::error!(
+                    "{error}. Update the flags with the peer URLs that `etcdctl member list` shows"
+                );
                 sleep(RETRY).await;
             }
         }

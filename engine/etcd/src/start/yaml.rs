@@ -52,7 +52,7 @@ struct Reader<'a> {
 
 /// Parses the first YAML document, and also returns whether another one follows.
 pub fn first_document(bytes: &[u8]) -> Result<(Rc<Node>, bool), String> {
-    let text = decode(bytes).ok_or("it is neither in UTF-8 nor in UTF-16")?;
+    let text = decode(bytes).ok_or("the file is neither UTF-8 nor UTF-16")?;
     let text = with_strict_spaces(text.replace("\r\n", "\n").replace('\r', "\n"));
     let mut reader = Reader {
         parser: Parser::new_from_str(&text),
@@ -218,7 +218,7 @@ fn section(children: &[Rc<Node>]) -> Result<Section, &'static str> {
     let mut section = Section::new();
     for pair in children.chunks_exact(2) {
         let Node::Text(key) = &*pair[0] else {
-            return Err("a key is no text");
+            return Err("a mapping key is not a string");
         };
         if key != "<<" {
             section.insert(key.clone(), Rc::clone(&pair[1]));
@@ -231,7 +231,7 @@ fn section(children: &[Rc<Node>]) -> Result<Section, &'static str> {
         for source in sources.iter().rev() {
             match &**source {
                 Node::Section(keys) => section.extend(keys.clone()),
-                _ => return Err("`<<` needs a section, or a list of sections"),
+                _ => return Err("the merge key `<<` needs a mapping or a list of mappings"),
             }
         }
     }

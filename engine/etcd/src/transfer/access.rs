@@ -78,7 +78,7 @@ impl Access {
 /// Formats a server error, adding a hint about `--user` if logging in would help.
 pub fn explained(error: &Error) -> String {
     match [Error::NO_LOGIN, Error::DENIED].contains(error) {
-        true => format!("{error}. Name a user with the role root in --user"),
+        true => format!("{error}. Pass a user with the root role in --user"),
         false => error.to_string(),
     }
 }

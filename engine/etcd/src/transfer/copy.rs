@@ -47,7 +47,9 @@ pub async fn copy(source: &Client, end: End<'_>) -> Result<Store> {
     for _ in 0..4 {
         match copy_once(source, end).await {
             Err(error) if error == Error::COMPACTED => {
-                eprintln!("the source has compacted what was not copied yet: starting again")
+                eprintln!(
+                    "the source has compacted revisions that were not copied yet: starting again"
+                )
             }
             result => return result,
         }

@@ -28,12 +28,12 @@ pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> O
     let RangeResponse { header, count, .. } = target.call("KV/Range", &all).await?;
     let found = header.unwrap_or_default().revision;
     if count > 0 {
-        return Err(format!("it has {count} keys. Name an empty etcd").into());
+        return Err(format!("it has {count} keys. Export into an empty etcd cluster").into());
     }
     if found <= needed && !allows_lower {
         return Err(format!(
             "its revision is {found}, but clients have seen {needed}, so their watches would miss \
-             changes. Raise it as \"Move out\" in docs/etcd.md shows, or add \
+             changes. Raise the revision as \"Move out\" in docs/etcd.md shows, or add \
              --allow-lower-revisions"
         )
         .into());
@@ -46,7 +46,10 @@ pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outco
     let leases = Leases::at(target);
     let written = leases.kept_alive(write(store, target, &leases));
     Ok(written.await.map_err(|error| {
-        format!("{error}. It has a part of the keys now, so begin again with an empty etcd")
+        format!(
+            "{error}. The target now holds only some of the keys, so run the export again with an \
+             empty etcd"
+        )
     })?)
 }
 

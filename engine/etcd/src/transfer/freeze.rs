@@ -66,7 +66,10 @@ impl Freeze {
         });
         let result = call.await.expect("a panic ends the process");
         result.map_err(|error| {
-            let text = format!("the alarm CORRUPT has failed: {}", explained(&error));
+            let text = format!(
+                "raising the CORRUPT alarm has failed: {}",
+                explained(&error)
+            );
             Error::new(error.code, text)
         })?;
         eprintln!("{} is frozen", self.url);

@@ -58,7 +58,7 @@ pub fn restore(
             .contains(&entry.file_name())
     }) {
         return Err(format!(
-            "{} is not empty. Move it away, or name another directory",
+            "{} is not empty. Move it away, or choose another directory",
             dir.display()
         ));
     }

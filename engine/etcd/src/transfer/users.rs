@@ -32,7 +32,8 @@ pub async fn read(source: &Client, mut scratch: &File) -> Result<Option<Auth>> {
         return Ok(None);
     }
     eprintln!("downloading a snapshot, for the users and roles");
-    let failed = |error: io::Error| Error::new(INTERNAL, format!("its snapshot: {error}"));
+    let failed =
+        |error: io::Error| Error::new(INTERNAL, format!("cannot use its snapshot: {error}"));
     source.renew_token().await?;
     let mut stream = source.open("Maintenance/Snapshot").await?;
     stream.send(&Empty {}, true);

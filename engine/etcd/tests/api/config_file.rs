@@ -86,7 +86,7 @@ fn a_file_that_may_mean_a_guard_or_has_no_end_is_refused() {
         ("peer-transport-security: x", "needs lines"),
         ("peer-transport-security: {allowed-cn: ['']}", "empty name"),
         ("peer-transport-security: {allowed-cn: ['a,b']}", "comma"),
-        ("trusted-ca-file: {path: x}", "no section"),
+        ("trusted-ca-file: {path: x}", "not a section"),
         (
             "discovery-config: {client: {endpoints: [a]}}",
             "not supported",

@@ -153,7 +153,7 @@ fn a_copy_from_before_the_cluster_grew_never_joins_with_its_old_log() {
     members.shell(PUT_ON_NEW_DISK);
     members.start(0);
     assert!(!members.end_of(0));
-    members.wait_for_log(0, "calls this member");
+    members.wait_for_log(0, "is connecting to this member");
 
     // While the others are down, the copy cannot know of them. Its log must not mix with theirs.
     members.kill_all();

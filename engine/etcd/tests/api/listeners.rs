@@ -35,7 +35,7 @@ fn unix_sockets_serve_after_a_kill_and_are_removed_at_the_end() {
     curl(&members, &format!("{words}/v3/cluster/member/list -d {{}}")).unwrap_err();
 
     fs::write(members.path("notes"), "kept").unwrap();
-    for (file, cause) in [("host:1", "in use"), ("notes", "is no socket")] {
+    for (file, cause) in [("host:1", "in use"), ("notes", "is not a socket")] {
         let second = format!("--listen-client-urls unix://{file} --name second");
         let second = second + " --listen-peer-urls http://127.0.0.1:0";
         assert_has(&members.run(&second).unwrap_err(), cause);

@@ -131,7 +131,7 @@ fn a_signed_token_outlasts_a_restart_but_no_change_of_users_and_no_other_key() {
     root(&members, 0).run("UserChangePassword {Name: ann, password: new}");
     session.run(&format!("status {{}} => {old}"));
     session.run("next => {events: ~}");
-    assert_has(&session.response().unwrap_err().text, "lost its right");
+    assert_has(&session.response().unwrap_err().text, "lost its permission");
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn members_that_join_an_older_cluster_keep_its_layout_and_can_go_back() {
         PROGRAM.clone_into(&mut members.program);
         members.start(0);
         members.wait_for_health(0);
-        members.wait_for_log(0, "`member` is no backup");
+        members.wait_for_log(0, "`member` is not a backup");
         members.program = release("8a29883e");
         members.start(0);
         members

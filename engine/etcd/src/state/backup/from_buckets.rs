@@ -107,14 +107,14 @@ impl<R: Read + Seek> Database<R> {
         if meta.consistent_index.is_none() {
             self.each(buckets::OWN, |key, value| {
                 if key == buckets::FACTS {
-                    facts = decode("the record of the cluster", value)?;
+                    facts = decode("the cluster metadata record", value)?;
                 }
                 let is_sound = (meta.compacted.max(0)..=meta.compacted + 1)
                     .contains(&facts.history_from)
                     && facts.earlier_terms < NUMBER_END as u64
                     && (0..NUMBER_END / 2).contains(&facts.bump.unwrap_or(0));
                 (is_sound.then_some(()))
-                    .ok_or_else(|| "the record of the cluster has a wrong number".to_owned())
+                    .ok_or_else(|| "the cluster metadata record has a wrong number".to_owned())
             })?;
         }
         Ok(facts)
@@ -141,7 +141,8 @@ impl<R: Read + Seek> Database<R> {
         store.cluster.bump = facts.bump;
         self.each(buckets::LEASE, |_, value| {
             let StoredLease { id, ttl } = decode("a lease", value)?;
-            (store.grant(id, ttl)).map_err(|error| format!("lease {id:x} is refused ({error})"))
+            (store.grant(id, ttl))
+                .map_err(|error| format!("lease {id:x} cannot be restored ({error})"))
         })?;
         Ok(store)
     }
@@ -225,7 +226,7 @@ fn checked(kv: &KeyValue, revision: i64, is_delete: bool) -> Result<Fields<'_>, 
             && (1..NUMBER_END).contains(&kv.version);
     match is_delete {
         _ if !is_sound || revision == 0 => Err(format!(
-            "a version of revision {revision} has a wrong number"
+            "a key version at revision {revision} has a wrong number"
         )),
         true => Ok(Fields {
             key: &kv.key,

@@ -67,10 +67,12 @@ fn find_meta(file: &mut (impl Read + Seek), length: u64) -> io::Result<Meta> {
     }
     found.ok_or_else(|| {
         io::Error::other(match has_magic {
-            true => "it is damaged in pages 0 and 1, which describe the file. Use another backup",
+            true => {
+                "it is damaged in pages 0 and 1, which hold the file's metadata. Use another backup"
+            }
             false => {
-                "page 0 does not begin a file of `etcdctl snapshot save` or `quorate-etcd import`. \
-                 See \"Backups\" in docs/etcd.md"
+                "page 0 does not begin a file written by `etcdctl snapshot save` or `quorate-etcd \
+                 import`. See \"Backups\" in docs/etcd.md"
             }
         })
     })
@@ -111,7 +113,7 @@ impl<R: Read + Seek> Reader<R> {
         let mut all = Vec::new();
         let mut visit = |element: Element<'_>| {
             if !element.is_bucket || element.value.len() < BUCKET_HEAD_BYTES {
-                return Err("an element of the root tree is no bucket".to_owned());
+                return Err("an element of the root tree is not a bucket".to_owned());
             }
             if let Some(name) = names.iter().find(|name| name.as_bytes() == element.key) {
                 let (value, at) = (element.value.to_vec(), element.value_at);
@@ -171,7 +173,7 @@ impl<R: Read + Seek> Reader<R> {
         self.file.read_exact(&mut bytes)?;
         let count = 1 + number::<4>(&bytes, 12);
         if number::<8>(&bytes, 0) != page {
-            return Err(self.damaged(at, "the page has the number of another one"));
+            return Err(self.damaged(at, "the page header has the wrong page number"));
         } else if count > pages - page || count * page_bytes > NODE_BYTES_MAX {
             return Err(self.damaged(at, format_args!("a node of {count} pages is too long")));
         }
