@@ -252,7 +252,7 @@ pub enum RecoveryError {
     },
     /// The directory belongs to another topic.
     #[error(
-        "{} has another topic_id than the configuration. Correct quorum.topic.id or log.dirs",
+        "{} has a different topic_id from the configuration. Correct quorum.topic.id or log.dirs",
         path.display()
     )]
     TopicIdMismatch {
@@ -261,8 +261,8 @@ pub enum RecoveryError {
     },
     /// There is not enough disk space to open the log.
     #[error(
-        "no room for the log in {}: it needs {needed} bytes free on this file system ({source}). \
-         Free disk space, or reduce metadata.log.segment.bytes",
+        "not enough space for the log in {}: it needs {needed} bytes free on this file system \
+         ({source}). Free disk space, or reduce metadata.log.segment.bytes",
         dir.display()
     )]
     NoRoom {
@@ -341,11 +341,14 @@ pub enum StateFileError {
 fn restore_advice(path: &Path) -> String {
     match path.file_name().and_then(|name| name.to_str()) {
         Some("quorate-voters") => String::new(),
-        Some("quorate-history") => ". Remove the file if this directory surely belongs to the \
-                                    quorum: the node then takes the history of its leader"
+        Some("quorate-history") => ". Remove the file only if you are sure that this directory \
+                                    belongs to the quorum: the node then adopts the history of its \
+                                    leader"
             .to_owned(),
-        Some("quorate-name") => ". Remove the file: the node takes the name of its quorum".into(),
-        _ => format!(". {ADVICE}. For an only voter, run `quorate recover`"),
+        Some("quorate-name") => {
+            ". Remove the file: the node then adopts the name of its quorum".into()
+        }
+        _ => format!(". {ADVICE}. If this is the only voter, run `quorate recover`"),
     }
 }
 

@@ -148,10 +148,13 @@ impl<K> Condition<K> {
                 .and_then(|(number, count)| decimal(number).zip(decimal(count)))
                 .filter(|(number, count)| (1..=*count).contains(number))
                 .map(|(number, count)| Self::Part { number, count })
-                .ok_or("quorate.if.part needs a number from 1 on and a count, such as 1/2"),
+                .ok_or(
+                    "quorate.if.part needs a part number, starting at 1, and the number of parts, \
+                     such as 1/2",
+                ),
             _ => Err(
-                "it has an unknown quorate.if. header. Use quorate.if.offset, .absent, \
-                      .other, .end or .part, in small letters",
+                "it has an unknown quorate.if. header. Use quorate.if.offset, .absent, .other, \
+                 .end or .part, in lowercase",
             ),
         })
     }

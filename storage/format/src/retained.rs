@@ -165,7 +165,7 @@ fn take_record<'a>(
         let used = all.len() - rest.len();
         Some((read(header, body)?, &all[..used]))
     });
-    let fault = "it is not a whole record";
+    let fault = "it is not a complete record";
     let (record, bytes) = taken.ok_or(BatchError::Record { index, fault })?;
     Ok(Found { record, bytes })
 }

@@ -181,7 +181,7 @@ pub fn check_data_dir(dir: &Path) -> Result<DataDir, DataDirError> {
             source,
         }
     };
-    let fs_kind = FsKind::of_dir(dir).map_err(failed("read the kind of file system"))?;
+    let fs_kind = FsKind::of_dir(dir).map_err(failed("determine the file system type"))?;
     if !fs_kind.is_durable() {
         return Err(DataDirError::NotDurable {
             dir: dir.to_path_buf(),

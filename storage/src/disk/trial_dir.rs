@@ -28,9 +28,10 @@ pub struct OnlyForTrials {
 pub fn check_trial_dir(dir: &Path) -> Result<(DataDir, Option<OnlyForTrials>), DataDirError> {
     let (fs_kind, file_system) = match check_data_dir(dir) {
         Ok(data_dir) => return Ok((data_dir, None)),
-        Err(DataDirError::NotDurable { kind, .. }) if kind == FsKind::Overlay => {
-            (kind, format!("{kind}, whose data goes with the container"))
-        }
+        Err(DataDirError::NotDurable { kind, .. }) if kind == FsKind::Overlay => (
+            kind,
+            format!("{kind}, whose data is deleted with the container"),
+        ),
         Err(DataDirError::NotDurable { kind, .. }) => (kind, kind.to_string()),
         Err(DataDirError::NoDirectIo { kind, .. }) => (kind, format!("{kind} without direct I/O")),
         Err(DataDirError::Alignment { .. }) if let Ok(kind) = FsKind::of_dir(dir) => {

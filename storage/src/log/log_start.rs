@@ -72,7 +72,7 @@ impl LogStart {
             },
             _ => StateFileError::Malformed {
                 path,
-                reason: "it is not the line that this release writes".into(),
+                reason: "its format or checksum is invalid".into(),
             },
         })
     }

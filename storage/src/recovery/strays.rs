@@ -87,7 +87,7 @@ pub fn refuse_stray_snapshots<D: Disk>(
                 continue;
             }
         };
-        let source = io::Error::other(format!("{why}. Move the file out of this folder"));
+        let source = io::Error::other(format!("{why}. Move the file out of this directory"));
         return Err(StorageError::new(Operation::Open, &path, 0, source));
     }
     Ok(())

@@ -56,7 +56,7 @@ impl BatchOrder {
     fn check(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
         let base = header.base_offset;
         if self.has_footer {
-            return Err(self.fault("the end of the file", "a batch behind the footer"));
+            return Err(self.fault("the end of the file", "a batch after the footer"));
         }
         self.sum = self.sum.wrapping_add(place_sum(base, header.epoch));
         let Some(next) = self.next else {
@@ -77,7 +77,7 @@ impl BatchOrder {
         self.has_footer = footer.is_some();
         let stored = footer.and_then(|footer| footer.sums.into_iter().reduce(u32::wrapping_add));
         if stored.is_some_and(|stored| stored != self.sum) {
-            let expected = "batches with the offsets and epochs that the footer names";
+            let expected = "batches with the offsets and epochs that the footer records";
             return Err(self.fault(expected, "another offset or epoch before the footer"));
         }
         if self.has_gaps && (self.has_footer || StateBatch::decode(batch).is_some()) {

@@ -216,14 +216,17 @@ pub fn open_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<SnapshotInfo, Rec
     let said = header.place.map(|place| place.id);
     let id = match (said, named) {
         (Some(said), Some(named)) if said != named => {
-            let expected = format!("the snapshot of offset {} that the name says", named.offset);
-            let found = format!("that of offset {}, epoch {}", said.offset, said.epoch);
+            let expected = format!(
+                "the snapshot of offset {}, as in the file name",
+                named.offset
+            );
+            let found = format!("a snapshot of offset {}, epoch {}", said.offset, said.epoch);
             return Err(corrupt(path, 0, &expected, found));
         }
         (said, named) => said.or(named),
     };
     let Some(id) = id else {
-        let found = "neither its name nor its header says it";
+        let found = "none in its file name or header";
         return Err(corrupt(path, 0, "the end offset of the snapshot", found));
     };
     let (footer, data_end) = match read_footer(&file, bytes) {

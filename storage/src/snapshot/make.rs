@@ -58,7 +58,7 @@ pub enum SnapshotError {
         fault: String,
     },
     /// The caller cancelled the snapshot.
-    #[error("the snapshot was given up")]
+    #[error("the snapshot was canceled")]
     Stopped,
 }
 
@@ -320,8 +320,9 @@ impl SnapshotPlan {
             true => Ok(store(StateBatch::Piece(piece))?),
             false => Err(SnapshotError::Stopped),
         })?;
-        let failed =
-            |error| std::io::Error::other(format!("the state cannot save itself: {error}"));
+        let failed = |error| {
+            std::io::Error::other(format!("the state machine cannot save its state: {error}"))
+        };
         Ok(saved
             .map_err(failed)
             .during(Operation::Write, self.index.dir())?)

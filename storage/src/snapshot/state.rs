@@ -87,7 +87,7 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<F, E> {
             .take()
             .or_else(|| (self.store)(&self.piece).err());
         if self.failure.is_some() {
-            return Err(io::Error::other("the node has given this snapshot up"));
+            return Err(io::Error::other("the node has canceled this snapshot"));
         }
         self.digester.add(&self.piece);
         self.piece.clear();

@@ -30,7 +30,7 @@ pub enum BackupError {
     Storage(#[from] StorageError),
     /// The backup file is corrupt or incomplete.
     #[error(
-        "{} is no whole snapshot: expected {expected} at byte {position}, found {found}. Use \
+        "{} is not a complete snapshot: expected {expected} at byte {position}, found {found}. Use \
          another backup",
         path.display()
     )]
@@ -47,7 +47,7 @@ pub enum BackupError {
     /// The file is a Kafka-style snapshot, whose records have lost their log offsets.
     #[error(
         "{} was written by Kafka or by `quorate checkpoint`: its records do not have the offsets \
-         of the log. A quorum can begin with a file of `quorate snapshot save`",
+         of the log. To restore a quorum, use a backup written by `quorate snapshot save`",
         path.display()
     )]
     Renumbered {

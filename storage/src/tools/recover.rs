@@ -56,7 +56,9 @@ pub(crate) fn read_survivor<D: Disk>(
     if let Some(log_start) = newest.filter(|end| *end > Offset(0) && !knows_start) {
         // Only the file of the log's start says that the snapshot is the whole log.
         let path = dir.join(LOG_START_NAME);
-        let reason = format!("the log begins at offset {log_start}, and no file says so");
+        let reason = format!(
+            "the log begins at offset {log_start}, but the file that records this offset is missing"
+        );
         return Err(StateFileError::Malformed { path, reason }.into());
     }
     let found: Found = match trust(disk, &inspection, &directory) {

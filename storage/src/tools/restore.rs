@@ -137,8 +137,8 @@ impl Restore<'_> {
         };
         start.ok_or_else(|| {
             let source = io::Error::other(format!(
-                "too few numbers are left after offset {} and epoch {}, or the clock is after the \
-                 year 2079. Set the clock, or give a small --offset-gap",
+                "too few offsets or epochs are left after offset {} and epoch {}, or the clock is \
+                 after the year 2079. Correct the clock, or pass a small --offset-gap",
                 end.offset, end.epoch
             ));
             StorageError::new(Operation::Read, self.path, 0, source).into()
