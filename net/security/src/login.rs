@@ -191,7 +191,9 @@ impl Login {
         };
         self.look_up_users();
         match std::mem::replace(&mut self.state, State::Idle) {
-            State::Idle | State::Checking(_) => Err(SecurityError::new("no mechanism was chosen")),
+            State::Idle | State::Checking(_) => {
+                Err(SecurityError::new("no SASL mechanism was selected"))
+            }
             State::Chosen(Mechanism::Plain) => {
                 let user = check_plain(&*self.users, message)?;
                 self.finish(user, Vec::new())
@@ -236,7 +238,9 @@ impl Login {
         };
         let user = match result.get_mut().ok()?.try_recv() {
             Err(TryRecvError::Empty) => return None,
-            Err(TryRecvError::Disconnected) => Err(SecurityError::new("too many logins wait")),
+            Err(TryRecvError::Disconnected) => Err(SecurityError::new(
+                "too many logins are pending. Try again later",
+            )),
             Ok(user) => user,
         };
         self.state = State::Idle;
@@ -254,7 +258,7 @@ impl Login {
     fn finish(&mut self, user: String, message: Vec<u8>) -> Result<LoginAnswer, SecurityError> {
         if self.user.as_ref().is_some_and(|before| *before != user) {
             return Err(SecurityError::new(
-                "another user logs in on the same connection",
+                "a connection cannot reauthenticate as a different user",
             ));
         }
         self.since = self.users.since(&user);
@@ -276,10 +280,10 @@ fn check_plain(users: &dyn Passwords, message: &[u8]) -> Result<String, Security
         .map(|part| std::str::from_utf8(part).ok())
         .collect();
     let Some([other, user, password]) = parts.as_deref() else {
-        return Err(SecurityError::new("a message of the login is not valid"));
+        return Err(SecurityError::new("a SASL message is not valid"));
     };
     if !other.is_empty() && other != user {
-        return Err(SecurityError::new("a user cannot log in as another one"));
+        return Err(SecurityError::new("a user cannot log in as another user"));
     }
     match users.has_password(user, password) {
         true => Ok((*user).to_owned()),

@@ -177,7 +177,9 @@ impl NodeSettings {
     pub(crate) fn account(&self, listener: &str) -> Result<Account, SecurityError> {
         let key = "sasl.mechanism.controller.protocol";
         let name = self.value(listener, key).ok_or_else(|| {
-            SecurityError::new(format!("{key} is missing: the voters log in at each other"))
+            SecurityError::new(format!(
+                "{key} is missing. The voters need it to authenticate to each other"
+            ))
         })?;
         let mechanism = mechanism(key, &name)?;
         let jaas = "sasl.jaas.config";
@@ -187,7 +189,7 @@ impl NodeSettings {
             .or_else(|| self.value(listener, jaas));
         let value = value.ok_or_else(|| {
             SecurityError::new(format!(
-                "{jaas} is missing: the voters log in at each other"
+                "{jaas} is missing. The voters need it to authenticate to each other"
             ))
         })?;
         Account::parse(mechanism, &value)

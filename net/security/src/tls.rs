@@ -106,8 +106,8 @@ pub fn certified_key(
     let key = provider().key_provider.load_private_key(key);
     let key = key.map_err(|_| {
         SecurityError::new(
-            "the private key is not RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519. Make \
-             another key and its certificate: openssl req -newkey rsa:2048",
+            "the private key is not RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519. \
+             Generate a new key and certificate: openssl req -newkey rsa:2048",
         )
     })?;
     match CertifiedKey::new(vec![Masked::new(own).copy], Arc::clone(&key)).keys_match() {
@@ -118,8 +118,8 @@ pub fn certified_key(
             Err(SecurityError::new(explain(&error)).at(subject))
         }
         Err(_) => Err(SecurityError::new(format!(
-            "the private key does not belong to the certificate of {subject}. The own certificate \
-             must come first"
+            "the private key does not belong to the certificate of {subject}. The leaf certificate \
+             must come first in the chain"
         ))),
     }
 }
@@ -143,14 +143,14 @@ pub(crate) fn for_listener(stores: Stores) -> Result<Arc<ListenerSide>, Security
     }
     if stores.rules.has_any() && stores.client_auth != ClientAuth::Required {
         return Err(SecurityError::new(
-            "allowed names and revocation lists guard nothing against a client without a \
-             certificate. Set ssl.client.auth=required",
+            "allowed names and revocation lists do not restrict a client without a certificate. \
+             Set ssl.client.auth=required",
         ));
     }
     let asks_clients = stores.client_auth != ClientAuth::None;
     if asks_clients && stores.trusted.is_empty() {
         return Err(SecurityError::new(
-            "ssl.client.auth needs the certificates of those who sign clients. Set \
+            "ssl.client.auth needs the CA certificates that verify clients. Set \
              ssl.truststore.location",
         ));
     }

@@ -36,7 +36,8 @@ impl Connection {
                 if let Err(error) = login.choose(&request.mechanism, slot.version) {
                     response.error_code = error;
                     refused = Some(SecurityError::new(format!(
-                        "it wants to log in by {:?}, which sasl.enabled.mechanisms does not name",
+                        "it requested the SASL mechanism {:?}, which sasl.enabled.mechanisms does \
+                         not name",
                         request.mechanism
                     )));
                 }
@@ -99,7 +100,7 @@ impl Connection {
             (_, Err(_)) if self.login().is_some_and(Login::is_unsure) => {
                 Err(ConnectionError::Login(SecurityError::new(
                     "this node has not caught up with a leader, so it admits only nodes and super \
-                     users with their right passwords",
+                     users with correct passwords",
                 )))
             }
             (slot, Err(error)) => {

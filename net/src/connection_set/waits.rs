@@ -109,7 +109,7 @@ impl ConnectionSet {
         self.mark_ready(index);
         self.account_and_mark_dirty(index);
         if let Err(error) = said {
-            tracing::error!(%error, "cannot encode a response of the guard");
+            tracing::error!(%error, "cannot encode a response to a user or ACL request");
             self.close(index);
         }
     }
@@ -144,7 +144,9 @@ impl ConnectionSet {
                     result => {
                         let (inbound, response) = *exchange;
                         let result = result.unwrap_or_else(|_| {
-                            Err(SecurityError::new("the node stops. Repeat the change"))
+                            Err(SecurityError::new(
+                                "the node is shutting down. Retry the change",
+                            ))
                         });
                         let refusal = result.err().and_then(|error| {
                             let (code, text) = (ErrorCode::INVALID_REQUEST, error.to_string());

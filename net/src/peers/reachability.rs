@@ -54,8 +54,8 @@ impl Reachability {
     /// Reports or clears the problem that a peer's ACL rules reject this node.
     pub(super) fn on_response(&mut self, now: Instant, peer: &Peer, response: &ApiResponse) {
         if is_denial(response) && !is_probe(peer.id) {
-            let text = "its access rules deny CLUSTER_ACTION to this node. Compare `quorate acl \
-                        list --file` of both. If its log names User:ANONYMOUS, set \
+            let text = "its ACLs deny CLUSTER_ACTION to this node. Compare `quorate acl list \
+                        --file` on both nodes. If its log names User:ANONYMOUS, set \
                         ssl.client.auth=required for its controller listener";
             self.problems.report(
                 now,
@@ -86,7 +86,7 @@ impl Reachability {
             return self.on_reached(peer.id);
         };
         self.mistaken.push(peer.id);
-        self.on_unreachable(now, peer, format!("its host name leads to node {other}"));
+        self.on_unreachable(now, peer, format!("its host name resolves to node {other}"));
     }
 
     /// Reports that a peer's address is a client listener. There is no grace period, because
@@ -104,7 +104,7 @@ impl Reachability {
             peer.id,
             &peer.endpoint,
             format!(
-                "this is a client listener, which serves no replicas. Put the port of the \
+                "this is a client listener, which does not serve replication. Put the port of the \
                  controller listener into {key}"
             ),
         );

@@ -89,7 +89,7 @@ fn a_trusted_certificate_gets_a_warning_shortly_before_its_end_unless_it_is_rene
     let state = open(&ours, &stores(&node, &all)).unwrap().guard.state();
     let warnings = Vec::from_iter(state.listeners.expiry_warnings());
     assert!(
-        matches!(&warnings[..], [only] if only.contains("\"CN=soon\" ends soon")),
+        matches!(&warnings[..], [only] if only.contains("\"CN=soon\" expires soon")),
         "{warnings:?}"
     );
 }
@@ -232,14 +232,14 @@ fn rules_narrow_what_an_authority_admits() {
     }
     let no_list = format!("quorate.ssl.crl.location={}", ours.path("ca.pem"));
     for (wrong, cause) in [
-        (&*no_list, "no whole revocation list"),
+        (&*no_list, "no complete revocation list"),
         (
             "quorate.ssl.cipher.suites=TLS_RSA_WITH_RC4_128_SHA",
             "is not allowed",
         ),
         (
             "quorate.ssl.allowed.common.names=ann\nssl.client.auth=requested",
-            "guard nothing",
+            "do not restrict",
         ),
     ] {
         says(

@@ -279,7 +279,7 @@ fn a_name_that_leads_to_another_node_gets_no_request() -> TestResult {
     let name = nodes.peer(1).replace("127.0.0.1", "localhost");
     let list = nodes.voters.replace(&nodes.peer(2), &name);
     nodes.start_with(1, &["--voters", &list]);
-    nodes.wait_for_log(1, "its host name leads to node 1");
+    nodes.wait_for_log(1, "its host name resolves to node 1");
     Ok(())
 }
 

@@ -363,7 +363,7 @@ fn commands_that_change_one_file_at_once_lose_no_rule() -> TestResult {
     let rules = fs::read_to_string(file)?;
     assert_eq!(rules.lines().count(), 16);
     assert!(rules.contains("User:u7\n"), "{rules}");
-    assert!(acl("remove", 16).stderr.contains("it has no rule"));
+    assert!(acl("remove", 16).stderr.contains("it has no ACL"));
     Ok(())
 }
 

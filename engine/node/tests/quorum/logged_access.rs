@@ -149,7 +149,7 @@ fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
     let last = format!("allow ALL topic * {USER}");
     command(&secured, &["acl", "remove", &last], "").expect_success();
     let remedy = "allow ALL topic * User:*";
-    secured.voters.wait_for_log(1, &["the last rule", remedy]);
+    secured.voters.wait_for_log(1, &["the last ACL", remedy]);
     let settings = secured.settings_file(SCRAM)?.display().to_string();
     let append = |secured: &Secured| {
         let servers = secured.bootstrap(SCRAM);
@@ -353,8 +353,8 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     });
     let file = dir.join("users.txt").display().to_string();
     let by_file = quorate(&["user", "remove", USER, "--file", &file], "", WAIT_LIMIT);
-    assert_refused(&by_file, &["keeps users and rules in its log"]);
-    set_rules("", "differ in rule `allow READ topic * User:eve`")?;
+    assert_refused(&by_file, &["keeps users and ACLs in its log"]);
+    set_rules("", "differ in ACL `allow READ topic * User:eve`")?;
     secured.voters.append("it replicates\n")?;
     assert_refused(&try_switch(), &["nothing was imported", "Node 2"]);
 
@@ -453,7 +453,7 @@ fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
         &["20000 users"],
     );
     let add = ["acl", "add", "allow READ topic * bob"];
-    assert_refused(&command(&secured, &add, ""), &["200000 rules"]);
+    assert_refused(&command(&secured, &add, ""), &["200000 ACLs"]);
 
     upgrade(&secured.voters);
     ask(

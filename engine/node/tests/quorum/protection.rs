@@ -50,7 +50,7 @@ impl Guarded {
             quorum.nodes.wait_for_bootstrap(id);
             quorum
                 .nodes
-                .wait_for_log(id, "the log's users and rules count");
+                .wait_for_log(id, "ACLs in the log are in effect");
         }
         Ok(quorum)
     }
@@ -82,8 +82,7 @@ impl Guarded {
                 &own,
             ],
         );
-        self.nodes
-            .wait_for_log(id, "the log's users and rules count");
+        self.nodes.wait_for_log(id, "ACLs in the log are in effect");
         Ok(())
     }
 
@@ -172,20 +171,17 @@ fn the_directory_and_the_log_each_keep_a_node_without_its_settings_from_starting
     nodes.put("color", "blue");
     nodes.kill(1);
     let record = nodes.dir(1).join("quorate-enforced");
-    assert_refused(
-        &nodes.refused(1, &[]),
-        &["has enforced access rules", OVERRIDE],
-    );
+    assert_refused(&nodes.refused(1, &[]), &["has enforced ACLs", OVERRIDE]);
     fs::write(&record, "")?;
-    assert_refused(&nodes.refused(1, &[]), &["has enforced access rules"]);
+    assert_refused(&nodes.refused(1, &[]), &["has enforced ACLs"]);
     fs::remove_file(&record)?;
-    assert_refused(&nodes.refused(1, &[]), &["has enforced access rules"]);
+    assert_refused(&nodes.refused(1, &[]), &["has enforced ACLs"]);
     fs::remove_file(nodes.dir(1).join("__cluster_metadata-0/quorate-enforced"))?;
-    assert_refused(&nodes.refused(1, &[]), &["the log has access rules"]);
+    assert_refused(&nodes.refused(1, &[]), &["the log has ACLs"]);
     nodes.start_with(1, &["--set", OVERRIDE]);
     assert_eq!(nodes.get("color").trim(), "blue");
     nodes.stop(1);
-    assert_refused(&nodes.refused(1, &[]), &["the log has access rules"]);
+    assert_refused(&nodes.refused(1, &[]), &["the log has ACLs"]);
     Ok(())
 }
 
@@ -202,7 +198,7 @@ fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestRes
     .expect_success();
     let logins = "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
     nodes.start_new(1, &["--set", logins]);
-    nodes.wait_for_log(1, "the log's users and rules count");
+    nodes.wait_for_log(1, "ACLs in the log are in effect");
     let joined = nodes.refused(
         2,
         &["--join", &nodes.peer(1), "--listen-peers", &nodes.peer(2)],
@@ -250,15 +246,12 @@ fn a_restore_is_protected_before_its_records_arrive() -> TestResult {
     quorate(&format, "", WAIT_LIMIT).expect_success();
     assert_refused(
         &quorum.nodes.refused(1, &[]),
-        &["the restored backup had access rules"],
+        &["the restored backup had ACLs"],
     );
     quorum.restart(1);
     assert_eq!(quorum.nodes.get("color").trim(), "blue");
     quorum.nodes.kill(1);
-    assert_refused(
-        &quorum.nodes.refused(1, &[]),
-        &["has enforced access rules"],
-    );
+    assert_refused(&quorum.nodes.refused(1, &[]), &["has enforced ACLs"]);
     Ok(())
 }
 
@@ -275,7 +268,7 @@ fn a_deny_rule_that_the_log_has_not_taken_stays_a_problem() -> TestResult {
     quorum.restart(3);
     quorum
         .nodes
-        .wait_for_log(3, "differ in rule `deny READ topic * User:eve`");
+        .wait_for_log(3, "differ in ACL `deny READ topic * User:eve`");
     Ok(())
 }
 

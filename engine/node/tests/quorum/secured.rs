@@ -230,7 +230,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
     loaded(9);
     secured
         .voters
-        .wait_for_log(1, &["the certificate ends soon"]);
+        .wait_for_log(1, &["the certificate expires soon"]);
 
     let servers = secured.voters.bootstrap();
     let add = ["user", "add", "bob", "--bootstrap-server", &servers];
@@ -403,7 +403,7 @@ fn rules_that_stop_a_voter_are_refused() -> TestResult {
         leader => leader,
     };
     fs::write(rules(&secured, peer), &others)?;
-    let fault = "the rules deny CLUSTER_ACTION to User:two, which is node 2";
+    let fault = "the ACLs deny CLUSTER_ACTION to User:two, which is node 2";
     secured.voters.wait_for_log(peer, &[fault]);
     // A starting node accepts such rules, because it does not know the voter's principal yet.
     for id in [1, 3] {
@@ -411,7 +411,7 @@ fn rules_that_stop_a_voter_are_refused() -> TestResult {
         secured.voters.stop(id)?;
         secured.voters.restart(id)?;
     }
-    let fault = "its access rules deny CLUSTER_ACTION to this node";
+    let fault = "its ACLs deny CLUSTER_ACTION to this node";
     secured.voters.wait_for_log(2, &[fault]);
     Ok(())
 }

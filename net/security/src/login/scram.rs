@@ -227,7 +227,7 @@ fn are_equal(a: &[u8], b: &[u8]) -> bool {
 }
 
 fn broken() -> SecurityError {
-    SecurityError::new("a message of the login is not valid")
+    SecurityError::new("a SASL message is not valid")
 }
 
 /// Returns the value of the attribute `name` in a SCRAM message.
@@ -289,7 +289,7 @@ impl ServerExchange {
         let user = unescaped(field(bare, 'n')?)?;
         let other = authzid.strip_prefix("a=").map(unescaped).transpose()?;
         if other.is_some_and(|other| other != user) {
-            return Err(SecurityError::new("a user cannot log in as another one"));
+            return Err(SecurityError::new("a user cannot log in as another user"));
         }
         let client_nonce = field(bare, 'r')?.to_owned();
         let nonce = format!("{client_nonce}{}", nonce());
@@ -389,8 +389,8 @@ impl ClientExchange {
         }
         if iterations < ITERATIONS {
             return Err(SecurityError::new(format!(
-                "the server asks for a password that is hashed {iterations} times. Fewer than \
-                 {ITERATIONS} protect nothing"
+                "the server asks for {iterations} SCRAM iterations, but at least {ITERATIONS} are \
+                 required to protect the password"
             )));
         }
         let salted = salted(Salting {

@@ -49,8 +49,8 @@ pub fn user_name(name: &str) -> Result<String, SecurityError> {
     match fits {
         true => Ok(name.to_owned()),
         false => Err(SecurityError::new(format!(
-            "{name:?} is no user name. A name has at least one character, no line break, and no \
-             space at its ends"
+            "{name:?} is not a valid user name. A name must have at least one character, no line \
+             break, and no leading or trailing space"
         ))),
     }
 }
@@ -108,7 +108,9 @@ impl Users {
             let of_user = users.credentials.entry(name.to_owned()).or_default();
             if of_user.insert(hash, credential).is_some() {
                 let mechanism = hash.mechanism();
-                let text = format!("line {number} names {mechanism} of {name} a second time");
+                let text = format!(
+                    "line {number} defines the {mechanism} credential of {name} a second time"
+                );
                 return Err(SecurityError::new(text));
             }
         }

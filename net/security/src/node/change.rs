@@ -57,7 +57,7 @@ impl Rule {
     /// # Errors
     /// Fails if an ACL file cannot represent the rule.
     pub fn from_wire(wire: &AclCreation) -> Result<Self, SecurityError> {
-        let fault = |what: &str| SecurityError::new(format!("the rule has an unknown {what}"));
+        let fault = |what: &str| SecurityError::new(format!("the ACL has an unknown {what}"));
         let name = wire.resource_name.clone();
         let host = match wire.host.as_str() {
             "*" => None,
@@ -124,7 +124,7 @@ type UserFault = (ErrorCode, SecurityError);
 
 fn hash_of(code: i8) -> Result<Hash, UserFault> {
     let known = Hash::ALL.into_iter().find(|hash| hash.code() == code);
-    let fault = || SecurityError::new("the mechanism is unknown");
+    let fault = || SecurityError::new("the SCRAM mechanism is unknown");
     known.ok_or_else(|| (ErrorCode::UNSUPPORTED_SASL_MECHANISM, fault()))
 }
 
@@ -141,7 +141,7 @@ pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, UserFa
     let iterations = u32::try_from(one.iterations).unwrap_or_default();
     if !(ITERATIONS..=ITERATIONS_MAX).contains(&iterations) {
         return Err(unacceptable(SecurityError::new(format!(
-            "a password is hashed {ITERATIONS} to {ITERATIONS_MAX} times, not {iterations}"
+            "the SCRAM iteration count must be {ITERATIONS} to {ITERATIONS_MAX}, not {iterations}"
         ))));
     }
     let (salt, salted) = (one.salt.as_deref(), one.salted_password.as_deref());

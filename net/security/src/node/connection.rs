@@ -235,7 +235,7 @@ impl ConnectionSecurity {
     #[must_use]
     pub fn refuse_backup(&self, now: Instant, request: &ApiRequest) -> Option<ApiResponse> {
         let known = (self.known.as_ref()).filter(|known| known.gate.guard.is_switched())?;
-        let text = "this quorum keeps users and rules in its log, and a backup by a release before \
+        let text = "this quorum keeps users and ACLs in its log, and a backup by a release before \
                     0.4.0 would lose them. Save it with a newer `quorate` command";
         known.gate.guard.on_backup_refused(now, known.host, text);
         refusals::with_error(request, 0, ErrorCode::POLICY_VIOLATION, text)

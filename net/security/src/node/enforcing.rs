@@ -36,14 +36,15 @@ impl Guard {
         if self.settings.allows_downgrade() {
             tracing::warn!(
                 "{DOWNGRADE_KEY} is set, so this node starts even if it cannot enforce its users \
-                 and rules. Remove the key when the change is done"
+                 and ACLs. Remove the key when the change is done"
             );
         }
         // A full disk must not keep the node from starting.
         if let Some(dir) = &self.data_dir
             && let Err(error) = Protection::record(&self.settings, dir)
         {
-            tracing::warn!(%error, "cannot write {ENFORCED_NAME}. The next start tries again");
+            tracing::warn!(%error, "cannot write {ENFORCED_NAME}. The write will be retried at the \
+                                    next start");
         }
         Ok(())
     }

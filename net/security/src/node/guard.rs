@@ -216,7 +216,7 @@ impl Guard {
     pub(super) fn file_fault(&self) -> Option<String> {
         let fault = self.seen().file_fault.clone()?;
         Some(format!(
-            "a changed file is not in use, so the previous one still counts: {fault}"
+            "a changed file could not be loaded, so its previous contents remain in effect: {fault}"
         ))
     }
 
@@ -397,8 +397,8 @@ impl Guard {
         if now.ms_since(since) >= DIFFERENCE_MS {
             let text = match has_other_files {
                 true => {
-                    "its users or access rules differ from those of this node. Compare `quorate \
-                     user list --file` and `quorate acl list --file` of both, and \
+                    "its users or ACLs differ from those of this node. Compare `quorate user list \
+                     --file` and `quorate acl list --file` on both nodes, and \
                      authorizer.class.name"
                 }
                 false => {

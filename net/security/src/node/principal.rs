@@ -129,26 +129,27 @@ fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
     Some(if name.contains(is_invisible) {
         "has an invisible character. Type it again"
     } else if name.starts_with(is_quote) || has_open_end(&['"', '”']) {
-        "has a quote without its partner"
+        "has an unmatched quote"
     } else if name.to_lowercase().contains("user:") || is_list {
         "names several users. Write one entry for each"
     } else if name != "*" && name.ends_with('*') {
         "ends with *, but only User:* stands for several users"
     } else if has_remark || has_open_end(&[',', ';']) {
-        "has more than a name. A comment begins with a space and #"
+        "has extra text after the name. A comment begins with a space and #"
     } else if name.starts_with('/') && is_subject {
-        "is a subject as OpenSSL writes it. Write /O=b/CN=a as CN=a,O=b"
+        "is a subject in OpenSSL's format. Write /O=b/CN=a as CN=a,O=b"
     } else if is_spaced_subject(name) {
-        "has spaces that the name of a certificate lacks. Write it as CN=a,O=b"
+        "has spaces that a certificate's subject name would not have. Write it as CN=a,O=b"
     } else if is_denied && has_more_words(name) {
-        "has several words. Write one rule for each user, and a comment after a space and #"
+        "has several words. Write one ACL for each user, and begin a comment with a space and #"
     } else if is_denied && name.ends_with(['\'', '’']) {
-        "has a quote without its partner"
+        "has an unmatched quote"
     } else if is_denied && has_wrong_case(name) {
         "has the wrong case. Write CN=a,O=b, or ANONYMOUS"
     } else if is_denied && is_foreign_subject(name) {
-        "is not a subject as Java writes it. Leave out subject=, and write a comma in a value as \
-         \\, and emailAddress as 1.2.840.113549.1.9.1=#HEX. The log names each denied user"
+        "is not a subject in Java's format. Leave out subject=, and write a comma in a value as \
+         \\, and emailAddress as 1.2.840.113549.1.9.1=#HEX. The node logs the name of each denied \
+         user"
     } else {
         return None;
     })
@@ -168,11 +169,13 @@ pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, Str
             let name = after_prefix(whole).unwrap_or(whole);
             let kind = whole.split_once(':').filter(|_| named.is_none());
             if kind.is_some_and(|(kind, _)| kind.chars().all(char::is_alphabetic)) {
-                return Err(format!("{whole:?} is not User:NAME. There are only users"));
+                return Err(format!(
+                    "{whole:?} is not User:NAME. User is the only supported principal type"
+                ));
             }
             if let Some(slip) = likely_typo(name, is_denied) {
                 return Err(format!(
-                    "{whole:?} {slip}. If the name is right, write it as User:\"NAME\""
+                    "{whole:?} {slip}. If the name is correct, write it as User:\"NAME\""
                 ));
             }
             name

@@ -208,7 +208,7 @@ impl Protection {
         let opened = open_listener(settings, ListenerKind::Client)
             .filter(|_| self.all_clients && trusts_anonymous(settings));
         let fault = if self.rules && !configured.rules {
-            "access rules, but authorizer.class.name is not set"
+            "ACLs, but authorizer.class.name is not set"
         } else if lacks_logins && !all_listeners_authenticate(settings) {
             "users, but clients need no login (listener.security.protocol.map)"
         } else if opens_to_clients {

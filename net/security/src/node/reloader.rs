@@ -81,7 +81,7 @@ impl Reloader {
             Ok((change, written)) => {
                 let result = self.write(&change);
                 if let Err(error) = &result {
-                    tracing::error!(%error, "cannot write a change of users or rules");
+                    tracing::error!(%error, "cannot write a change to users or ACLs");
                 }
                 self.load(true);
                 let _ = written.send(result);
@@ -124,7 +124,8 @@ impl Reloader {
         for error in &faults {
             tracing::error!(
                 error,
-                "cannot load the changed certificates, users or rules. The previous ones stay"
+                "cannot load the changed certificates, users or ACLs. The previous ones stay in \
+                 effect"
             );
         }
         if let Some(reason) = self.guard.lock_reason() {
@@ -138,7 +139,7 @@ impl Reloader {
         match faults.is_empty() {
             _ if is_switched => tracing::info!(
                 "loaded certificates, and the entries of nodes and super users. All other users \
-                 and rules come from the log"
+                 and ACLs come from the log"
             ),
             true => tracing::info!("loaded certificates, users and rules: {}", summary(&state)),
             false => tracing::info!("in use now: {}", summary(&state)),
@@ -172,7 +173,7 @@ impl Reloader {
                 tracing::warn!(
                     listener,
                     days,
-                    "the certificate ends soon. Replace the file; the node loads the new one"
+                    "the certificate expires soon. Replace the file, and the node will reload it"
                 );
             }
         }

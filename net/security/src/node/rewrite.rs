@@ -50,7 +50,7 @@ fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, Security
         Change::Rules(_, removed) => {
             let rules = parse_rules(text)?;
             let unknown = removed.iter().find(|rule| !rules.contains(rule));
-            unknown.map(|rule| format!("rule `{rule}`"))
+            unknown.map(|rule| format!("ACL `{rule}`"))
         }
     })
 }
@@ -91,7 +91,7 @@ pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, 
         match may_replace || old.is_empty() || old == text {
             true => Ok(text.to_owned()),
             false => Err(SecurityError::new(
-                "the file is there and differs. Add --replace to overwrite it",
+                "the file already exists and differs. Add --replace to overwrite it",
             )),
         }
     })?;
@@ -107,20 +107,23 @@ pub(super) fn rewrite(
     // Follow symlinks, so that the target is replaced rather than the link.
     let place = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let failed = |error: io::Error| SecurityError::new(error.to_string());
-    let rewritten = lock(directory_of(&place)).map_err(failed).and_then(|_lock| {
-        let text = match fs::read(&place) {
-            Ok(bytes) => text_of(&bytes),
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
-            Err(_) if must_exist => {
-                return Err(SecurityError::new(
-                    "the file is missing, and a new one would lack all its entries. Restore it, \
-                     or run `quorate security copy`. To begin again, write an empty one",
-                ));
-            }
-            Err(_) => String::new(),
-        };
-        replace(&place, &change(&text)?).map_err(failed)
-    });
+    let rewritten = lock(directory_of(&place))
+        .map_err(failed)
+        .and_then(|_lock| {
+            let text = match fs::read(&place) {
+                Ok(bytes) => text_of(&bytes),
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
+                Err(_) if must_exist => {
+                    return Err(SecurityError::new(
+                        "the file is missing, and a new one would lack all its entries. Restore \
+                         it, or run `quorate security copy`. To start without entries, create an \
+                         empty file",
+                    ));
+                }
+                Err(_) => String::new(),
+            };
+            replace(&place, &change(&text)?).map_err(failed)
+        });
     rewritten.map_err(|error| error.at(path.display()))
 }
 
@@ -141,7 +144,8 @@ fn lock(folder: &Path) -> io::Result<File> {
         }
     }
     Err(io::Error::other(
-        "another process keeps its folder locked. Keep the file outside the folder of the log",
+        "another process holds a lock on the file's directory. Keep the file outside the log \
+         directory",
     ))
 }
 

@@ -278,20 +278,20 @@ impl Rules {
                 }
                 _ if !rule.is_deny => continue,
                 Operation::Read | Operation::Write | Operation::Delete if is_cluster => {
-                    "this operation belongs to the topic".to_owned()
+                    "this operation applies to the topic".to_owned()
                 }
                 Operation::ClusterAction if !is_cluster => {
-                    "this operation belongs to the cluster".to_owned()
+                    "this operation applies to the cluster".to_owned()
                 }
                 _ if rule.host.is_some_and(|host| host.is_unspecified()) => {
                     "only * stands for all addresses".to_owned()
                 }
                 _ if self.super_users.contains(&rule.principal) => {
-                    "super.users names this user".to_owned()
+                    "this user is listed in super.users".to_owned()
                 }
                 _ => continue,
             };
-            let text = format!("the rule `{rule}` has no effect: {why}. Correct or remove it");
+            let text = format!("the ACL `{rule}` has no effect: {why}. Correct or remove it");
             return Err(SecurityError::new(text));
         }
         Ok(())

@@ -26,9 +26,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
 
-pub(super) const OPEN_CLUSTER: &str = "no rule names the cluster, so \
-    allow.everyone.if.no.acl.found lets each client change rules, users and voters. Add a rule \
-    such as: allow DESCRIBE cluster * User:*. The nodes then need CLUSTER_ACTION";
+pub(super) const OPEN_CLUSTER: &str = "no ACL applies to the cluster, so \
+                                       allow.everyone.if.no.acl.found lets any client change ACLs, \
+                                       users and voters. Add an ACL such as: allow DESCRIBE \
+                                       cluster * User:*. The nodes then need CLUSTER_ACTION";
 
 /// A voter's ID, principal and source address.
 pub(super) type KnownVoter = (NodeId, Principal, IpAddr);
@@ -297,7 +298,7 @@ impl State {
         };
         node.map_or(Ok(()), |node| {
             Err(SecurityError::new(format!(
-                "node {node} logs in as {user:?}. Give it another user first"
+                "node {node} logs in as {user:?}. Configure that node with another user first"
             )))
         })
     }
@@ -322,8 +323,8 @@ impl Listeners {
             relied_on.push(facts.trusted);
             signing_fault = signing_fault.or(facts.unable_to_sign.map(|subject| {
                 SecurityError::new(format!(
-                    "listener {}: Java's clients refuse the certificate of {subject}. Make it \
-                     again with keyUsage=digitalSignature",
+                    "listener {}: Java clients refuse the certificate of {subject}. Reissue it \
+                     with keyUsage=digitalSignature",
                     listener.name
                 ))
             }));
@@ -394,7 +395,7 @@ pub(super) fn check_effect(
     for rule in rules.rules.iter().filter(|rule| rule.is_deny) {
         if let Some(name) = mapped_name(settings, &rule.principal) {
             return Err(SecurityError::new(format!(
-                "the rule `{rule}` has no effect: ssl.principal.mapping.rules calls this user \
+                "the ACL `{rule}` has no effect: ssl.principal.mapping.rules names this user \
                  User:{name}. Correct or remove it"
             )));
         }
@@ -477,7 +478,8 @@ fn load_listener(
         && listener.protocol == Protocol::SaslPlaintext
     {
         return Err(SecurityError::new(
-            "quorate.plaintext.peers leads to SSL or SASL_SSL, not to SASL_PLAINTEXT. Remove it",
+            "quorate.plaintext.peers is for a migration to SSL or SASL_SSL, not to SASL_PLAINTEXT. \
+             Remove the setting",
         ));
     }
     let (mut tls, mut facts) = (None, CertificateFacts::default());
@@ -497,7 +499,7 @@ fn load_listener(
             .map_err(|error| error.at("ssl.principal.mapping.rules"))?,
         mechanisms,
         relogin_ms: relogin.parse().map_err(|_| {
-            SecurityError::new("connections.max.reauth.ms must be a whole number of ms")
+            SecurityError::new("connections.max.reauth.ms must be a whole number of milliseconds")
         })?,
     };
     Ok((gate, facts))
@@ -578,21 +580,21 @@ fn check_voters(
         });
         let hint = match name == ANONYMOUS {
             true => {
-                ". That opens the quorum to each client, so better let the nodes show a \
-                     certificate or log in"
+                ". That opens the quorum to any client, so it is safer to authenticate the nodes \
+                 with a certificate or a login"
             }
             false => "",
         };
         let fault = match voters.logged.is_some() {
             true => {
-                "with users and rules in the log, only super.users or a rule that names the \
-                     operation gives CLUSTER_ACTION. Neither gives it to"
+                "with users and ACLs in the log, only super.users or an ACL that names the \
+                 operation grants CLUSTER_ACTION. Neither grants it to"
             }
-            false => "the rules deny CLUSTER_ACTION to",
+            false => "the ACLs deny CLUSTER_ACTION to",
         };
         Err(SecurityError::new(format!(
             "{}{fault} {name}, which is node {node}. Add: allow CLUSTER_ACTION cluster * \
-             {name}{hint}. For its first start, a node needs its own rule in its acls.txt",
+             {name}{hint}. For its first start, a node needs its own ACL in its acls.txt",
             missing.unwrap_or_default()
         )))
     };

@@ -4,7 +4,7 @@ use quorate_raft::ErrorCode;
 use quorate_wire::apis::refusals;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-const OFF: &str = "access rules are off on this node. Set authorizer.class.name";
+const OFF: &str = "ACLs are disabled on this node. Set authorizer.class.name";
 
 pub(super) const NO_LOGIN: &str = "this node has no listener with a login, so it does not read its \
                         users.txt. Change that file with `quorate user --file`";

@@ -43,7 +43,7 @@ struct Encrypted {
 
 fn server_name(host: &str) -> Result<ServerName<'_>, SecurityError> {
     ServerName::try_from(host)
-        .map_err(|_| SecurityError::new(format!("{host:?} is no name that a certificate can have")))
+        .map_err(|_| SecurityError::new(format!("{host:?} is not a valid TLS server name")))
 }
 
 impl Channel {

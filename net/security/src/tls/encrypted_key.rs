@@ -32,7 +32,8 @@ pub(crate) fn decrypt(
             .map(|key| key.as_bytes().to_vec()),
         (_, Some((parameters, data))) => decrypt_for_java(&parameters, &data, password),
         _ => {
-            let text = format!("the private key is encrypted in an unknown way. {CONVERT_KEY}");
+            let text =
+                format!("the private key is encrypted with an unsupported scheme. {CONVERT_KEY}");
             return Err(SecurityError::new(text));
         }
     };

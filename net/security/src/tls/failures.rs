@@ -32,8 +32,9 @@ pub(crate) fn explain(error: &Error) -> String {
                 presented,
             } if presented.is_empty() => {
                 return format!(
-                    "its certificate has no subjectAltName for {}. Its CN counts only for a host \
-                     name. Make another one with -addext subjectAltName=DNS:HOST,IP:ADDRESS",
+                    "its certificate has no subjectAltName for {}. Its CN is only matched against \
+                     host names. Reissue the certificate with -addext \
+                     subjectAltName=DNS:HOST,IP:ADDRESS",
                     expected.to_str()
                 );
             }
@@ -48,8 +49,8 @@ pub(crate) fn explain(error: &Error) -> String {
                 return format!("its certificate {NOT_VERSION_3}");
             }
             Bad::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
-                "its certificate is that of an authority (CA:TRUE). Put it into ssl.truststore, or \
-                 make it again with openssl req -addext basicConstraints=CA:FALSE"
+                "its certificate is a CA certificate (CA:TRUE). Put it into ssl.truststore, or \
+                 reissue it with openssl req -addext basicConstraints=CA:FALSE"
             }
             Bad::NotValidForNameContext {
                 expected,
@@ -59,7 +60,7 @@ pub(crate) fn explain(error: &Error) -> String {
                 return format!("its certificate is for {presented}, not for {expected}");
             }
             Bad::NotValidForName => "its certificate is for another host",
-            Bad::BadSignature => "its certificate has a wrong signature",
+            Bad::BadSignature => "its certificate has an invalid signature",
             _ => return format!("its certificate is refused: {error}"),
         },
         Error::AlertReceived(alert) => return explain_alert(*alert),

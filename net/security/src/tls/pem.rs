@@ -56,10 +56,10 @@ pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, S
             x509_parser::parse_x509_certificate(&der).is_ok_and(|(rest, _)| !rest.is_empty());
         let fault = match label {
             "TRUSTED CERTIFICATE" if has_more => {
-                "it has a TRUSTED CERTIFICATE with OpenSSL's trust settings, which would not \
-                 count. Convert it: openssl x509 -in OLD -out NEW"
+                "it has a TRUSTED CERTIFICATE with OpenSSL's trust settings, which would be \
+                 ignored. Convert it: openssl x509 -in OLD -out NEW"
             }
-            "X509 CRL" => "it has a revocation list, which would not count. Remove the list",
+            "X509 CRL" => "it has a revocation list, which would be ignored. Remove the list",
             "PKCS7" => "it is PKCS #7. Convert it: openssl pkcs7 -print_certs -in OLD -out NEW",
             label => {
                 found.extend(label.ends_with("CERTIFICATE").then(|| der.into()));

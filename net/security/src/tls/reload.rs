@@ -75,7 +75,7 @@ pub fn expiry_warnings(certificates: &[CertificateDer<'_>]) -> Vec<String> {
         let when = match (end_s - now_s()).div_euclid(DAY_S) {
             days if days.abs() >= WARN_DAYS => return None,
             ..0 => "has expired".to_owned(),
-            days => format!("ends soon, in {days} days"),
+            days => format!("expires soon, in {days} days"),
         };
         Some(format!(
             "the certificate of {subject:?} {when}. New connections that rely on an expired \

@@ -35,7 +35,8 @@ impl CertificateRules {
         host_names: &[String],
     ) -> Result<Self, String> {
         let host = |name: &String| {
-            ServerName::try_from(name.clone()).map_err(|_| format!("{name:?} is no host name"))
+            ServerName::try_from(name.clone())
+                .map_err(|_| format!("{name:?} is not a valid host name"))
         };
         Ok(Self {
             revoked_serials: crl.map(revoked_serials).transpose()?.unwrap_or_default(),
@@ -92,7 +93,7 @@ fn unreadable(error: impl std::fmt::Display) -> String {
 }
 
 fn revoked_serials(file: &[u8]) -> Result<BTreeSet<Vec<u8>>, String> {
-    const DAMAGED: &str = "it has no whole revocation list in PEM or DER";
+    const DAMAGED: &str = "it has no complete revocation list in PEM or DER format";
     let text = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file);
     let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(text).collect();
     let mut lists = lists.map_err(|_| DAMAGED)?;

@@ -52,9 +52,10 @@ pub const NODE_KEYS: &[&str] = &[
 
 /// The error text for X.509 v1 certificates, which `openssl x509 -req` creates by default before
 /// OpenSSL 3.2.
-pub(crate) const NOT_VERSION_3: &str = "has version 1, and only version 3 is read. Sign it again \
-    with an extension: echo subjectAltName=DNS:HOST > ext && openssl x509 -req -extfile ext -in \
-    REQUEST -CA CA_CERTIFICATE -CAkey CA_KEY -out NEW";
+pub(crate) const NOT_VERSION_3: &str = "has version 1, but only X.509 version 3 is supported. Sign \
+                                        it again with an extension: echo subjectAltName=DNS:HOST > \
+                                        ext && openssl x509 -req -extfile ext -in REQUEST -CA \
+                                        CA_CERTIFICATE -CAkey CA_KEY -out NEW";
 
 /// A certificate chain and its private key.
 pub(crate) struct Identity {
@@ -258,7 +259,7 @@ fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
         if pair[0].issuer != pair[1].subject {
             return Err(SecurityError::new(format!(
                 "the certificates are in the wrong order: {} is signed by {}, but {} follows. Put \
-                 the own certificate first, then the one that signed it",
+                 the leaf certificate first, then the one that signed it",
                 pair[0].subject, pair[0].issuer, pair[1].subject
             )));
         }

@@ -6,7 +6,8 @@ use crate::fetch::FetchResponse;
 use crate::{ApiRequest, ApiResponse, ListenerKind};
 use quorate_raft::{ErrorCode, Offset};
 
-const LACKS_RIGHT: &str = "the user lacks the right. `quorate acl` manages the rights";
+const LACKS_RIGHT: &str =
+    "the user does not have permission for this operation. Use `quorate acl` to manage permissions";
 
 /// Builds the authorization error for a request, or returns `None` if the client expects no
 /// response.

@@ -18,8 +18,8 @@ use quorate_wire::right::{Operation, Resource};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub(super) const UNSURE: &str = "this node has not caught up with a leader, so its users and rules \
-    may be outdated. It admits only nodes and super users until then";
+pub(super) const UNSURE: &str = "this node has not caught up with a leader, so its users and ACLs \
+                                 may be outdated. It admits only nodes and super users until then";
 
 impl Guard {
     /// Starts using the given users and ACL rules from the log for authorization. Returns the new
@@ -38,7 +38,10 @@ impl Guard {
         if let Some(tables) = view.shown().filter(|_| !view.is_unsure)
             && (before.is_unsure || !before.is_switched())
         {
-            tracing::info!("the log's users and rules count: {}", tables.summary());
+            tracing::info!(
+                "the users and ACLs in the log are in effect: {}",
+                tables.summary()
+            );
         } else if view.is_switched() && view.is_unsure && !before.is_unsure {
             tracing::warn!("{UNSURE}");
         }
@@ -49,9 +52,9 @@ impl Guard {
             let is_new = view.keeps_closed(code) && !before.keeps_closed(code);
             if is_new && self.settings.allows_without_rule {
                 tracing::warn!(
-                    "the last rule for the {name} was removed. A removal gives no right, so it \
-                     stays closed despite allow.everyone.if.no.acl.found. To open it, add: allow \
-                     ALL {name} * User:*"
+                    "the last ACL for the {name} was removed. Removing an ACL never grants a \
+                     permission, so access stays denied despite allow.everyone.if.no.acl.found. To \
+                     allow access, add: allow ALL {name} * User:*"
                 );
             }
         }
@@ -83,7 +86,7 @@ impl Guard {
     pub fn client_notice(&self) -> Option<&'static str> {
         self.closed_reason().map(|_| {
             "the node has not caught up with a leader, and admits only super users until then. \
-             Check that a majority of the voters runs. The node's /readyz names the cause"
+             Check that a majority of the voters is running. The node's /readyz reports the cause"
         })
     }
 
@@ -110,7 +113,7 @@ impl Guard {
         }
         if self.is_removed(principal, since) {
             return Err(SecurityError::new(format!(
-                "{:?} was removed",
+                "user {:?} was removed",
                 principal.name
             )));
         }

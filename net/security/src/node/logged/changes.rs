@@ -39,11 +39,11 @@ const EDIT_BYTES_MAX: usize = 2 << 20;
 /// The maximum number of rules that the filters of one request may scan.
 const SCANNED_RULES_MAX: usize = 1_000_000;
 
-const NODE_RULE: &str = "CLUSTER_ACTION is the right of nodes, and their files name it too. Only \
-    `quorate acl` changes such rules";
+const NODE_RULE: &str = "ACLs for CLUSTER_ACTION authorize the nodes themselves, and are also \
+                         stored in the nodes' files. Use `quorate acl` to change them";
 
-const FILE_USER: &str = "this is a node or a super user, whose password the files of the nodes \
-    have too. Only `quorate user` changes it";
+const FILE_USER: &str = "this user is a node or a super user, whose password is also stored in the \
+                         nodes' files. Use `quorate user` to change it";
 
 /// The error code and message for rejecting a request, or a single user or ACL rule in it.
 type Refusal = (ErrorCode, String);
@@ -58,9 +58,9 @@ fn invalid(text: &str) -> Refusal {
 
 fn too_much() -> Refusal {
     let text = format!(
-        "one request may change {ENTRIES_MAX} users or rules with {} MiB, and its filters may look \
-         at {SCANNED_RULES_MAX} rules. Nothing was changed. Send smaller requests, or name the \
-         users",
+        "one request may change at most {ENTRIES_MAX} users or ACLs totaling {} MiB, and its \
+         filters may scan at most {SCANNED_RULES_MAX} ACLs. Nothing was changed. Send smaller \
+         requests, or filter by user",
         EDIT_BYTES_MAX >> 20
     );
     (ErrorCode::POLICY_VIOLATION, text)
@@ -142,8 +142,9 @@ impl Guard {
             .filter(|_| editor.demoted.iter().any(is_node))
         {
             return Err(invalid(&format!(
-                "nothing was changed, because this may take the right of voter {voter}, which the \
-                 leader has not heard. Start it, or remove it from the voters first"
+                "nothing was changed, because the change may revoke the permission of voter \
+                 {voter}, which has not contacted the leader. Start that voter, or remove it from \
+                 the voters first"
             )));
         }
         // A change may repair one voter while another one still lacks its right.
@@ -205,9 +206,9 @@ impl Guard {
         let rule = RuleRef::of_wire(wire).filter(|rule| !rule.name.is_empty());
         let rule = rule.ok_or_else(|| {
             invalid(
-                "a rule needs the cluster kafka-cluster, or a topic or a group with a literal or \
-                 prefixed name. It also needs one of their operations, allow or deny, and * or an \
-                 IP address as its host",
+                "an ACL must apply to the cluster kafka-cluster, or to a topic or a group with a \
+                 literal or prefixed name. It also needs an operation that is valid for that \
+                 resource, allow or deny, and * or an IP address as its host",
             )
         })?;
         if rule.name.contains(char::is_control) {
@@ -216,8 +217,8 @@ impl Guard {
         let needs_quotes = written_principal(rule.principal, true) != rule.principal;
         if rule.is_deny && needs_quotes && !is_command {
             return Err(invalid(
-                "the name of this user looks like a mistake, so the rule might deny nothing. If it \
-                 is right, add the rule with `quorate acl add`, and put the name in quotes",
+                "the name of this user looks like a mistake, so the ACL might deny nothing. If the \
+                 name is correct, add the ACL with `quorate acl add`, and put the name in quotes",
             ));
         }
         // Reuse the validation of file rules. Files have no group rules, so substitute the cluster.
@@ -227,7 +228,9 @@ impl Guard {
             (stand_in.resource_type, stand_in.operation) = (CLUSTER, Operation::All as i8);
         }
         let line = Rule::from_wire(&stand_in).map_err(|_| {
-            invalid("the principal must be User:NAME, and no topic has a space or * in its name")
+            invalid(
+                "the principal must be User:NAME, and a topic name must not contain a space or *",
+            )
         })?;
         check_effect(&self.settings, vec![line], is_log_open)
             .map_err(because(ErrorCode::INVALID_REQUEST))?;

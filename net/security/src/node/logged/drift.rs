@@ -106,10 +106,10 @@ impl DriftDetector {
         rules.extend(local.rules(tables).cloned());
         let found = self.differences(tables, &users, &rules).map(|entries| {
             format!(
-                "the files of this node and the log differ in {entries}. Only new rules for \
-                 CLUSTER_ACTION count in a file, and the passwords that `quorate user add --file` \
-                 has set for nodes and super users since their last change. Make the change with \
-                 `quorate user` or `quorate acl`, or undo it there"
+                "the files of this node and the log differ in {entries}. Edits to the files are \
+                 ignored, except for new CLUSTER_ACTION ACLs and for passwords of nodes and super \
+                 users that `quorate user add --file` has set since their last change. Make the \
+                 change with `quorate user` or `quorate acl`, or undo it in the files"
             )
         });
         std::mem::replace(&mut self.found, found).filter(|last| self.found.as_ref() == Some(last))
@@ -134,7 +134,7 @@ impl DriftDetector {
         let rules = (rules.iter())
             .filter(|rule| self.files.rules.contains(rule) != tables.has_rule(&(*rule).into()));
         let users = users.map(|name| format!("user {name:?}"));
-        let all: Vec<String> = (users.chain(rules.map(|rule| format!("rule `{rule}`")))).collect();
+        let all: Vec<String> = (users.chain(rules.map(|rule| format!("ACL `{rule}`")))).collect();
         let named = all[..all.len().min(NAMED_MAX)].join(", ");
         match all.len() {
             0 => None,
@@ -152,7 +152,10 @@ impl DriftDetector {
         let mut marker = stored.clone().unwrap_or_else(|| {
             let names = self.files.users.keys().cloned().collect();
             if let Some(entries) = self.differences(tables, &names, &self.files.rules) {
-                tracing::warn!("the log has not taken this from the files of this node: {entries}");
+                tracing::warn!(
+                    "these entries in the files of this node were not imported into the log: \
+                     {entries}"
+                );
             }
             let mut baseline = entries_of(self.imported.as_deref().unwrap_or(state));
             // The first leader imports only its own files. A deny rule that is lost in this way
@@ -192,8 +195,9 @@ fn forget_emptied(marker: &mut Marker, files: &Marker) {
     };
     let warn = |what: &str| {
         tracing::warn!(
-            "the imported {what} are gone from the files of this node. The log still has them, and \
-             they count. `quorate user` and `quorate acl` remove them there"
+            "the imported {what} are gone from the files of this node. They remain in effect, \
+             because the log still has them. To remove them from the log, use `quorate user` or \
+             `quorate acl`"
         );
     };
     if has_users(marker) && !has_users(files) {
@@ -202,6 +206,6 @@ fn forget_emptied(marker: &mut Marker, files: &Marker) {
     }
     if has_rules(marker) && !has_rules(files) {
         marker.rules.clone_from(&files.rules);
-        warn("rules");
+        warn("ACLs");
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), Secur
         check_length("the name of a user", name)?;
         count += 1;
         for text in credentials.values().map(ToString::to_string) {
-            check_length("the salt with the hashes", &text)?;
+            check_length("the credential (salt and hashes)", &text)?;
             bytes += FIXED_BYTES + name.len() + text.len();
         }
     }
@@ -68,8 +68,8 @@ pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), Secur
     match count <= USERS_MAX && rules.len() <= RULES_MAX && bytes <= AccessTables::BYTES_MAX {
         true => Ok(()),
         false => Err(SecurityError::new(format!(
-            "its files have more than the log takes: {USERS_MAX} users and {RULES_MAX} rules, with \
-             {} MiB in all. Remove some first",
+            "its files exceed the limits of the log: {USERS_MAX} users and {RULES_MAX} ACLs, with \
+             {} MiB in total. Remove some entries first",
             AccessTables::BYTES_MAX >> 20
         ))),
     }
@@ -140,7 +140,7 @@ impl Editor {
 
     fn check_capacity(&self, what: &str, count: usize, max: usize) -> Result<(), SecurityError> {
         let limit = match self.tables.bytes() + ENTRY_BYTES_MAX > AccessTables::BYTES_MAX {
-            true => format!("{} MiB of users and rules", AccessTables::BYTES_MAX >> 20),
+            true => format!("{} MiB of users and ACLs", AccessTables::BYTES_MAX >> 20),
             false if count >= max => format!("{max} {what}"),
             false => return Ok(()),
         };
@@ -161,7 +161,7 @@ impl Editor {
         assert!(offset >= 0, "negative log offset {offset}");
         let text = credential.to_string();
         check_length("the name of the user", name)?;
-        check_length("the salt with the hashes", &text)?;
+        check_length("the credential (salt and hashes)", &text)?;
         let since = self.read().since(name);
         let others = self.tables.row_count(AccessTable::Users) - usize::from(since.is_some());
         self.check_capacity("users", others, USERS_MAX)?;
@@ -208,7 +208,7 @@ impl Editor {
         check_length("the name of the resource", rule.name)?;
         if !self.read().has_rule(rule) {
             let count = self.tables.entry_count(AccessTable::Rules);
-            self.check_capacity("rules", count, RULES_MAX)?;
+            self.check_capacity("ACLs", count, RULES_MAX)?;
             self.set_rule(rule, true);
         }
         Ok(())

@@ -90,9 +90,9 @@ pub(in crate::node) fn check_file_counts(dir: &Path, change: &Change) -> Result<
     };
     counts.then_some(()).ok_or_else(|| {
         SecurityError::new(
-            "the quorum of this directory keeps users and rules in its log, so nothing was \
-             changed. Use --bootstrap-server instead of --file. Only the passwords of nodes and \
-             super users, and the rules for CLUSTER_ACTION, can be set in a file",
+            "the quorum of this directory keeps users and ACLs in its log, so nothing was changed. \
+             Use --bootstrap-server instead of --file. Only the passwords of nodes and super \
+             users, and the ACLs for CLUSTER_ACTION, can be set in a file",
         )
     })
 }

@@ -23,10 +23,11 @@ use quorate_wire::describe_user_scram_credentials::{
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 
-const NO_NAME: &str = "without an authorizer, a node gives its users only to a client with a \
-                       certificate or a login";
+const NO_NAME: &str = "without an authorizer, a node lists its users only for clients that \
+                       authenticate with a certificate or a login";
 
-const BUSY: &str = "too many lists of users or rules wait at this node. Try again later";
+const BUSY: &str =
+    "too many requests to list users or ACLs are pending on this node. Try again later";
 
 /// Returns whether the request lists the effective users or ACL rules.
 fn is_list(request: &ApiRequest) -> bool {
@@ -103,7 +104,7 @@ impl Guard {
     ) -> Result<(), SecurityError> {
         match is_list(request) && self.closed_reason().is_some() {
             true => Err(SecurityError::new(
-                "this node has not caught up with a leader, so it lists no users and no rules",
+                "this node has not caught up with a leader, so it cannot list users or ACLs",
             )),
             false => Ok(()),
         }
@@ -131,7 +132,7 @@ impl Guard {
             }
             ApiRequest::AlterUserScramCredentials(one) if self.locks_out(one, sender) => refuse(
                 ErrorCode::INVALID_REQUEST,
-                "an administrator cannot remove its own login. Log in as another one",
+                "an administrator cannot remove its own login. Log in as another administrator",
             ),
             _ => refuse(
                 ErrorCode::INVALID_REQUEST,

@@ -29,7 +29,7 @@ impl Guard {
         if !self.has_users_or_rules() {
             return Err(SecurityError::new(
                 "it has no listener with a login and no authorizer.class.name, so it has no users \
-                 and no rules to import. Secure it first",
+                 or ACLs to import. Enable authentication or authorization first",
             ));
         }
         self.check_complete()?;

@@ -24,8 +24,8 @@ use std::collections::BTreeSet;
 use std::sync::PoisonError;
 use std::sync::mpsc::sync_channel;
 
-const NOT_PRIVATE: &str = "a node gives its files only over TLS, and only to a user with a \
-                           certificate or a login";
+const NOT_PRIVATE: &str = "a node sends its user and ACL files only over TLS, and only to a user \
+                           with a certificate or a login";
 
 impl Guard {
     /// Handles a request to copy or change the security files. The response to a change is valid
@@ -80,7 +80,7 @@ impl Guard {
             None => Some((answer_without_security(request), None)),
             Some(Err(_)) => refuse(
                 ErrorCode::REQUEST_TIMED_OUT,
-                "too many changes wait. Repeat this one",
+                "too many changes are pending. Retry this change",
             ),
         }
     }

@@ -14,10 +14,11 @@ use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
 /// The advice added to the error message about a missing users or ACL file.
-const COPY_HINT: &str = "Restore the file, or run `quorate security copy \
-    --config FILE --from HOST:PORT` on this node, with its flags if it runs by `quorate start`. \
-    To have no entries, write an empty file. With allow.everyone.if.no.acl.found=true, an empty \
-    file of rules gives each user all rights";
+const COPY_HINT: &str = "Restore the file, or run `quorate security copy --config FILE --from \
+                         HOST:PORT` on this node, with the node's flags if it was started with \
+                         `quorate start`. To run without entries, create an empty file. With \
+                         allow.everyone.if.no.acl.found=true, an empty ACL file grants every user \
+                         all permissions";
 
 /// The advice added to error messages about a missing `authorizer.class.name`.
 const SET_HINT: &str = "Set this key and super.users as on the other nodes, and restart this node";
@@ -35,7 +36,7 @@ impl Guard {
     #[doc(hidden)]
     #[must_use]
     pub fn lock_reason(&self) -> Option<String> {
-        const LOCKED: &str = "So this node serves no client and does not lead";
+        const LOCKED: &str = "Until this is fixed, this node serves no clients and does not lead";
         let (files, voter) = match self.lockout_status() {
             LockoutStatus::Open | LockoutStatus::Unsure => return None,
             LockoutStatus::Locked(files, voter) => (files, voter),
@@ -125,8 +126,8 @@ impl Guard {
         self.check_lockout()?;
         match self.is_locked() || self.seen().missing.has_more_guarded_leader() {
             true => Err(SecurityError::new(format!(
-                "authorizer.class.name is missing, and other voters have it. So this node changes \
-                 and copies no user. {SET_HINT}"
+                "authorizer.class.name is missing, but other voters have it, so this node refuses \
+                 to change or copy users. {SET_HINT}"
             ))),
             false => Ok(()),
         }
@@ -265,8 +266,8 @@ impl Guard {
         {
             tracing::warn!(
                 %error,
-                "cannot write {LOADED_NAME}. After a restart, only other voters can tell this \
-                 node that its users or rules are lost"
+                "cannot write {LOADED_NAME}. After a restart, this node can detect a lost user or \
+                 ACL file only by comparing with other voters"
             );
         }
     }

@@ -10,10 +10,10 @@ use quorate_raft::ErrorCode;
 use quorate_wire::apis::refusals::with_error;
 use quorate_wire::{ApiRequest, ApiResponse};
 
-const ELSEWHERE: &str = "each node has its own file of rules. Use `quorate acl add` and `quorate \
-                         acl remove`, which change the files of all nodes. Kafka's tools work \
-                         after `quorate security switch`";
-const USERS_ELSEWHERE: &str = "each node has its own file of users. Use `quorate user add` and \
+const ELSEWHERE: &str = "each node has its own ACL file. Use `quorate acl add` and `quorate acl \
+                         remove`, which change the files of all nodes. Kafka's tools work after \
+                         `quorate security switch`";
+const USERS_ELSEWHERE: &str = "each node has its own user file. Use `quorate user add` and \
                                `quorate user remove`, which change the files of all nodes. Kafka's \
                                tools work after `quorate security switch`";
 
