@@ -279,8 +279,8 @@ impl Listener {
             }
             _ => Response::text(
                 404,
-                "no such path. There are /, /livez, /readyz, /metrics, /api/status and \
-                 /api/history\n",
+                "no such path. The available paths are /, /livez, /readyz, /metrics, /api/status \
+                 and /api/history\n",
             ),
         }
     }

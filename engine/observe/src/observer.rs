@@ -206,8 +206,8 @@ impl Observer {
                 %error,
                 suppressed,
                 "the log is damaged. The node withholds the damaged records, serves all others, \
-                 and takes the damaged ones from another voter. If this error comes again and \
-                 again, replace the disk"
+                 and repairs the damaged ones from another voter. If this error recurs, replace \
+                 the disk"
             );
         }
     }

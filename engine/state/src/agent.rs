@@ -388,6 +388,6 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        self.close("its loop has ended".to_owned());
+        self.close("its Raft loop has exited".to_owned());
     }
 }

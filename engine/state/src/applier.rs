@@ -173,7 +173,7 @@ impl<S: StateMachine> Applier<S> {
         let committed = self.progress.committed.load(Ordering::Acquire);
         status.committed = committed.max(status.applied);
         if let Err(text) = catch_panic("on_status", || self.state.on_status(&status)) {
-            tracing::error!("{text}. The state may have missed a change of the leader");
+            tracing::error!("{text}. The state machine may have missed a leader change");
         }
         self.progress.on_status_delivered(&status);
     }
@@ -213,7 +213,7 @@ impl<S: StateMachine> Applier<S> {
         if header.base_offset < self.next {
             self.running = ("next_offset", self.next);
             return Err(io::Error::other(
-                "no batch of this log ends there. Remove the state's own files",
+                "this offset is not a batch boundary in the log. Remove the state's own files",
             ));
         }
         self.running = ("apply", header.base_offset);
@@ -243,8 +243,8 @@ impl<S: StateMachine> Applier<S> {
         if let Some(SavedState { end, version }) = info.state.or(cleared) {
             if version > S::VERSION {
                 return Err(io::Error::other(format!(
-                    "version {version} has saved it, but this program has version {}. Start the \
-                     newer program",
+                    "the state was saved by version {version}, but this binary has version {}. \
+                     Start the newer binary",
                     S::VERSION
                 )));
             }

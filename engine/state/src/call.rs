@@ -192,7 +192,8 @@ impl Calls {
     /// log compaction (`COMPACTED`) instead of snapshots.
     pub fn snapshot<S: StateMachine>(&self) -> Made<u64> {
         if S::COMPACTED {
-            let text = "a compacted state has no snapshots of its own. Its log is compacted";
+            let text = "cannot take a snapshot of a COMPACTED state machine, because its log is \
+                        compacted instead";
             return Err(Error::Invalid(text.to_owned()));
         }
         self.admin(Admin::Snapshot)
@@ -213,7 +214,8 @@ fn check_version<S: StateMachine>(version: u16) -> Result<(), Error> {
     match (1..=S::VERSION).contains(&version) {
         true => Ok(()),
         false => Err(Error::Invalid(format!(
-            "the call names version {version}. Use one from 1 to this program's VERSION, {}",
+            "version {version} is out of range. Use a version from 1 to this binary's VERSION, \
+             which is {}",
             S::VERSION
         ))),
     }

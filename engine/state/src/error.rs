@@ -8,7 +8,10 @@
 #[non_exhaustive]
 pub enum Error {
     /// This node's pending calls have reached `quorate.in.flight.max.bytes`. Try again later.
-    #[error("the open calls have reached quorate.in.flight.max.bytes. Wait for some of them")]
+    #[error(
+        "the pending calls have reached quorate.in.flight.max.bytes. Wait for some of them to \
+         finish"
+    )]
     Busy,
     /// The proposal was not committed and can safely be retried. If it set `only_in_epoch`, this
     /// node may have lost leadership, so check first that the proposal is still appropriate.

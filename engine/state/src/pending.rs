@@ -31,7 +31,7 @@ pub fn may_wait() -> bool {
 ///
 /// Dropping it does not cancel the call. On a node's own threads, such as in `apply` or a read
 /// callback, waiting returns [`Error::Unknown`] immediately.
-#[must_use = "the call goes on, but only this has its result"]
+#[must_use = "dropping this value discards the result, but does not cancel the call"]
 pub struct Pending<T> {
     promise: Arc<Promise<T>>,
     is_taken: bool,
@@ -53,7 +53,8 @@ impl<T> Pending<T> {
 
     fn take(&mut self, waiter: impl FnOnce() -> Waiter) -> Poll<Result<T, Error>> {
         if !may_wait() {
-            let text = "a thread of a node must not wait for a call. The call itself goes on";
+            let text = "an internal thread of a node must not wait for a call. The call itself is \
+                        not cancelled";
             return Poll::Ready(Err(Error::Unknown(text.to_owned())));
         }
         let mut slot = self.promise.lock();

@@ -92,7 +92,7 @@ impl Progress {
         if status.differs_from(known) {
             promise.finish(Ok(status));
         } else if status.health.fault == Some(Fault::Stopped) {
-            let text = "its status changes no more";
+            let text = "its status can no longer change";
             promise.finish(Err(Error::Stopped(text.to_owned())));
         } else {
             watchers.retain(|(_, promise)| promise.is_awaited());

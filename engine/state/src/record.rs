@@ -129,7 +129,7 @@ impl Proposal<'_> {
             check_size(builder.size() + record.bytes())?;
             if needs_keys && record.key.is_none() {
                 return Err(format!(
-                    "record {index} has no key, which a compacted state needs"
+                    "record {index} has no key, which a COMPACTED state machine requires"
                 ));
             }
             let headers = record

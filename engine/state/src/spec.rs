@@ -24,11 +24,11 @@ impl Spec {
         let name = S::NAME;
         if !(1..=255).contains(&name.len()) || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(
-                "NAME is {name:?}. Use 1 to 255 ASCII letters, digits and signs"
+                "NAME is {name:?}. Use 1 to 255 ASCII letters, digits and punctuation characters"
             ));
         }
         if S::VERSION == 0 {
-            return Err("VERSION is 0. Begin with 1".to_owned());
+            return Err("VERSION is 0. Versions start at 1".to_owned());
         }
         if let Some(oldest) = S::OLDEST_VERSION.filter(|own| !(1..=S::VERSION).contains(own)) {
             return Err(format!(
@@ -65,25 +65,27 @@ impl Spec {
     pub fn check(own: Option<&Self>, log: &DerivedState) -> Result<(), String> {
         Err(match (own, &log.machine) {
             (None, Some(logged)) => format!(
-                "the log belongs to the state machine {:?}. Only its program can run this node",
+                "the log belongs to the state machine {:?}. Only the application that implements \
+                 it can run this node",
                 logged.name
             ),
             (Some(own), None) if log.data_end > Offset(0) => format!(
-                "the log has records, but belongs to no state machine. Give {:?} a new quorum",
+                "the log has records, but belongs to no state machine. Create a new quorum for \
+                 {:?}",
                 own.name
             ),
             (Some(own), Some(logged)) if logged.name != own.name => format!(
-                "the log belongs to the state machine {:?}, but this program has {:?}. Correct \
-                 the directory or the voters",
+                "the log belongs to the state machine {:?}, but this binary has {:?}. Correct the \
+                 directory or the voters",
                 logged.name, own.name
             ),
             (Some(own), Some(logged)) if logged.is_compacted != own.is_compacted => format!(
-                "the log of {:?} began with COMPACTED = {}, which cannot change",
+                "the log of {:?} was created with COMPACTED = {}, which cannot change",
                 own.name, logged.is_compacted
             ),
             (Some(own), Some(logged)) if logged.lowest_version > own.version => format!(
-                "the log needs version {} of {:?}, but this program has version {}. Start the \
-                 newer program",
+                "the log needs version {} of {:?}, but this binary has version {}. Start the \
+                 newer binary",
                 logged.lowest_version, own.name, own.version
             ),
             _ => return Ok(()),

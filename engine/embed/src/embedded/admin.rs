@@ -62,7 +62,8 @@ impl<S: StateMachine> Node<S> {
         self.run(CHANGES_MAX, Error::Stopped, async move |runner| {
             let mut cause = "it has not won the election".to_owned();
             let result = timeout(TIMEOUT, transfer(runner, id, &mut cause)).await;
-            let failed = || format!("voter {id} does not lead after {TIMEOUT:?}: {cause}");
+            let failed =
+                || format!("voter {id} did not become the leader within {TIMEOUT:?}: {cause}");
             result.unwrap_or_else(|_| Err(Error::Unavailable(failed())))
         })
     }
@@ -78,15 +79,19 @@ impl<S: StateMachine> Node<S> {
         let mut voters = voters.to_vec();
         voters.sort_unstable();
         if voters.is_empty() || !voters.is_sorted_by(|one, next| one < next) {
-            let text = format!("the voters are {voters:?}. Name at least one, and each only once");
+            let text = format!(
+                "the voter list {voters:?} is invalid. List at least one voter, and each voter \
+                 only once"
+            );
             return Promise::ended(Err(Error::Invalid(text)));
         }
         self.run(CHANGES_MAX, Error::Unknown, async move |runner| {
             let result = timeout(CHANGE_TIMEOUT, reassign(runner, &voters)).await;
             let late = || {
                 format!(
-                    "the voters are not {voters:?} after {CHANGE_TIMEOUT:?}. The leader goes on \
-                     once the new ones have caught up"
+                    "the reassignment to the voters {voters:?} did not finish within \
+                     {CHANGE_TIMEOUT:?}. The leader continues it once the new voters have caught \
+                     up"
                 )
             };
             result.unwrap_or_else(|_| Err(Error::Unknown(late())))
@@ -146,7 +151,7 @@ impl<S: StateMachine> Node<S> {
         if let Err(error) = self.handle.lifecycle.check_running() {
             return Promise::ended(Err(error));
         }
-        let error = if_stopped("the node's stop has interrupted the call".to_owned());
+        let error = if_stopped("the call was interrupted because the node stopped".to_owned());
         self.handle
             .runner
             .run(threads_max, (self.stopped(), error), call)
@@ -175,10 +180,12 @@ async fn transfer(runner: &CallRunner, id: i32, cause: &mut String) -> Result<()
             Ok(leader) => *cause = format!("voter {leader} has won the election"),
             Err(error) if error.error_code() == Some(ErrorCode::INVALID_VOTER_KEY) => {
                 return Err(Error::Invalid(format!(
-                    "node {id} is no voter. Name a voter"
+                    "node {id} is not a voter. Leadership can only be transferred to a voter"
                 )));
             }
-            Err(error) => *cause = format!("it must run and have caught up ({error})"),
+            Err(error) => {
+                *cause = format!("it must be running and caught up with the leader ({error})")
+            }
         }
         // Back off, because each attempt stalls appends.
         sleep(Duration::from_secs(1)).await;

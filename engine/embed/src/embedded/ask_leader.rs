@@ -43,7 +43,8 @@ impl Config {
         match ask.await {
             Ok(Some(response)) => Ok(response.into()),
             Ok(None) => Err(Error::Invalid(
-                "the leader responds only to running nodes. Upgrade it".to_owned(),
+                "the leader's release accepts requests only from running nodes. Upgrade the leader"
+                    .to_owned(),
             )),
             Err(error) => Err(Error::Unavailable(error.to_string())),
         }

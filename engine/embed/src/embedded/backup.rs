@@ -27,8 +27,12 @@ pub fn write_backup<S: StateMachine>(state: &S, path: impl AsRef<Path>) -> io::R
 
 fn write_file<S: StateMachine>(state: &S, path: &Path) -> io::Result<()> {
     let save = state.snapshot().filter(|_| !S::COMPACTED);
-    let save =
-        save.ok_or_else(|| io::Error::other("the state has no snapshot. Propose its records"))?;
+    let save = save.ok_or_else(|| {
+        io::Error::other(
+            "cannot write a backup, because the state machine is COMPACTED or has no snapshot. \
+             Propose its records to the new quorum instead",
+        )
+    })?;
     let saved = SavedState {
         end: Offset(1),
         version: S::VERSION,

@@ -56,7 +56,10 @@ impl CallRunner {
     ) -> Pending<T> {
         if self.threads.fetch_add(1, Ordering::Relaxed) >= threads_max {
             self.threads.fetch_sub(1, Ordering::Relaxed);
-            let text = format!("{threads_max} calls of this kind are open. Wait for some of them");
+            let text = format!(
+                "{threads_max} calls of this kind are already in flight. Wait for some of them to \
+                 finish"
+            );
             return Promise::ended(Err(Error::Unavailable(text)));
         }
         let (promise, pending) = Promise::pair();

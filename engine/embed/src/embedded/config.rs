@@ -69,7 +69,7 @@ impl Config {
         let missing = || {
             format!(
                 "the voters {voters:?} have no entry {id}@host:port. Add it, or use Config::join \
-                 for a node that comes later"
+                 for a node that joins an existing quorum"
             )
         };
         let address = own.map(|(_, address)| address).ok_or_else(missing);
@@ -193,7 +193,7 @@ impl Config {
     fn listening(dir: &Path, id: i32, address: Result<&str, String>) -> Self {
         let parse = |text: &str| {
             parse_remote(text.trim())
-                .map_err(|fault| format!("the address {text:?} is wrong: {fault}"))
+                .map_err(|fault| format!("the address {text:?} is invalid: {fault}"))
         };
         // The slash keeps spaces at the end of the name.
         let whole = absolute(dir).ok();
@@ -201,7 +201,7 @@ impl Config {
             .as_deref()
             .and_then(Path::to_str)
             .map(|text| format!("{text}/"));
-        let text = text.ok_or_else(|| format!("the path {dir:?} is empty or no UTF-8"));
+        let text = text.ok_or_else(|| format!("the path {dir:?} is empty or is not valid UTF-8"));
         match (address.and_then(parse), text) {
             (Err(fault), _) | (_, Err(fault)) => Self::of(None, Some(fault)),
             (Ok(address), Ok(dir)) => Self::of(None, None)

@@ -29,7 +29,10 @@ pub(super) fn prepare(
     let dir = &config.log_dir;
     if let Ok(reason) = fs::read_to_string(dir.join(DIFFERS_FILE)) {
         let reason = match reason.trim() {
-            "" => "the state of this node differed. See docs/state-machines.md",
+            "" => {
+                "the state of this node differed from that of the quorum. See \
+                 docs/state-machines.md"
+            }
             reason => reason,
         };
         return Err(format!("{} says: {reason}", dir.join(DIFFERS_FILE).display()).into());
@@ -57,8 +60,8 @@ pub(super) fn prepare(
         IfEmpty::Format => None,
         IfEmpty::Restore(_) if !config.is_voter() => {
             return Err(
-                "only the first voters of Config::new restore a backup. A node that joins \
-                        needs Config::format_if_empty"
+                "only the initial voters (Config::new) can restore a backup. A node that joins \
+                 needs Config::format_if_empty"
                     .into(),
             );
         }
@@ -80,6 +83,6 @@ fn check_backup(path: &Path, spec: &Spec) -> Result<(), Box<dyn Error>> {
     let unusable = |cause: String| format!("cannot restore {}: {cause}", path.display());
     let info = inspect_snapshot(path, &mut drop)?.info;
     let log = state_in_snapshot(path, info.id.offset)?.filter(|log| log.machine.is_some());
-    let log = log.ok_or_else(|| unusable("it is no backup of a state machine".to_owned()))?;
+    let log = log.ok_or_else(|| unusable("it is not a backup of a state machine".to_owned()))?;
     Ok(Spec::check(Some(spec), &log).map_err(unusable)?)
 }

@@ -42,7 +42,9 @@ impl<S: StateMachine> Node<S> {
     pub fn start(config: Config, state: S) -> Result<Self, Error> {
         if !may_wait() {
             return Err(Error::Setup(
-                "a thread of a node must not start another node".to_owned(),
+                "cannot start a node from an internal thread of another node. Use an application \
+                 thread"
+                    .to_owned(),
             ));
         }
         let (spec, setup) = (Spec::of::<S>().map_err(Error::Setup)?, config.read()?);

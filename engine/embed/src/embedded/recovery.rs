@@ -57,7 +57,9 @@ pub(super) fn recover(
     let successor = Successor {
         dir: &log_dir,
         remains: &remains,
-        start: gap.start_after(end).ok_or("too few offsets are left")?,
+        start: gap
+            .start_after(end)
+            .ok_or("cannot recover the log, because too few offsets are left for the offset gap")?,
         voter: LoggedVoter {
             key,
             listeners: vec![VoterListener {
@@ -74,7 +76,7 @@ pub(super) fn recover(
     gap.wait_until_after(successor.start);
     tracing::warn!(
         old_log = %kept.display(),
-        "this node is the only voter now. Records that only others had are lost. Empty the \
+        "this node is the only voter now. Records that only other nodes had are lost. Empty the \
          directories of all other nodes before they start"
     );
     Ok(())
@@ -96,8 +98,8 @@ fn refuse_running(voters: &[(ReplicaKey, Option<Endpoint>)], own: NodeId) -> Res
         if let Some(address) = address.as_ref().filter(|one| accepts_connections(one)) {
             return Err(format!(
                 "voter {id} still runs at {address}, so Config::recover_alone could split the \
-                 quorum. Stop all other voters, or start this node without it. If another program \
-                 has that address, add Config::assume_stopped"
+                 quorum. Stop all other voters, or start this node without that option. If an \
+                 unrelated process uses that address, add Config::assume_stopped"
             ));
         }
     }

@@ -271,7 +271,7 @@ impl LogDriver {
         match (event, self.writer.why_full()) {
             (Some(LogEvent::DiskFull), Some(why)) => tracing::error!(
                 error = %why,
-                "the disk is full: a leader rejects client appends and tries to hand over \
+                "the disk is full: a leader rejects client appends and tries to transfer \
                  leadership. Free disk space; the node recovers within seconds, without a restart"
             ),
             (Some(LogEvent::DiskHasRoom), _) => tracing::info!("the disk has free space again"),
@@ -396,7 +396,7 @@ impl LogLoop {
             self.driver.start_io(&mut self.ring, now);
             let timeout = self.driver.next_deadline().map(|at| at.since(now));
             if let Err(error) = self.ring.turn(self.wait.until(timeout), &mut completions) {
-                panic!("the ring of the log writer failed: {error}");
+                panic!("the I/O engine of the log writer failed: {error}");
             }
             now = self.clock.instant();
             for Completion { user, kind } in completions.drain(..) {

@@ -114,8 +114,8 @@ impl<'a> OtherVoters<'a> {
             if !std::mem::replace(&mut self.has_warned, true) {
                 tracing::warn!(
                     "the node at {host}:{port} cannot repair this log: the log has no history id, \
-                     so that node may have another history. If it belongs to this quorum, format \
-                     this node again"
+                     so that node may have another history. If that node belongs to this quorum, \
+                     give this node an empty data directory (see docs/repair.md)"
                 );
             }
             return None;

@@ -34,8 +34,8 @@ impl Risk {
     fn text(self) -> &'static str {
         match self {
             Self::Container => {
-                "the data goes with the container. To keep acknowledged records, mount a volume \
-                 there"
+                "the data is lost when the container is removed. To keep acknowledged records, \
+                 mount a volume there"
             }
             Self::Memory => {
                 "the data is in memory, so a reboot loses acknowledged records. To keep them, use \
@@ -46,8 +46,9 @@ impl Risk {
                  acknowledged records. To keep them, mount a volume there"
             }
             Self::FsyncUnverified => {
-                "it is not known to keep data after an fsync, so a crash of this machine may lose \
-                 acknowledged records. To keep them, use a directory on ext4, xfs or f2fs"
+                "this file system is not known to keep data after an fsync, so a crash of this \
+                 machine may lose acknowledged records. To keep them, use a directory on ext4, \
+                 xfs or f2fs"
             }
             Self::CopyOnWrite => {
                 "with copy-on-write, a full disk stops the node, and a power cut may damage the \

@@ -71,8 +71,8 @@ fn watch(groups: &ControlGroups) {
             && memory_warnings.admit(clock.instant()).is_some()
         {
             tracing::warn!(
-                "this process uses {} MiB of its memory limit of {} MiB, at which the kernel kills \
-                 it. Raise the limit, or store less",
+                "this process uses {} MiB of its memory limit of {} MiB, at which the kernel \
+                 kills it. Raise the limit, or store less data",
                 used >> 20,
                 limit >> 20
             );

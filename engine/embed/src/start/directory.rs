@@ -36,7 +36,7 @@ pub(crate) fn format_if_empty(
     }
     if is_log_folder(dir) {
         let text = format!(
-            "{} is the folder of a log. Name the directory above it",
+            "{} is a log directory, not a data directory. Use its parent directory",
             dir.display()
         );
         return Err(ServerError::os("use this directory")(io::Error::other(
@@ -77,7 +77,7 @@ pub(super) fn refuse_etcd_data(dir: &Path) -> Result<(), ServerError> {
         return Ok(());
     }
     let text = format!(
-        "{} is a data directory of etcd. Name an empty directory, or see docs/etcd.md to move the \
+        "{} is a data directory of etcd. Use an empty directory, or see docs/etcd.md to move the \
          keys to quorate-etcd",
         dir.display()
     );

@@ -88,7 +88,7 @@ pub enum ServerError {
     },
     /// A voter set in the log has a missing address or a duplicate id.
     #[error(
-        "the log names voters at offset {offset} that this release cannot read. Start the node \
+        "the log has a voter set at offset {offset} that this release cannot read. Start the node \
          with the release that wrote the log"
     )]
     BadVoters {
@@ -100,8 +100,8 @@ pub enum ServerError {
     Loop(#[from] LoopError),
     /// A second signal cut the graceful stop short.
     #[error(
-        "a second signal interrupted the graceful stop: the log was closed cleanly, but leadership \
-         was not handed over"
+        "a second signal interrupted the graceful stop: the log was closed cleanly, but \
+         leadership was not transferred"
     )]
     Hurried {
         /// The signal number.

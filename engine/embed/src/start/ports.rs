@@ -101,8 +101,8 @@ pub(super) fn listen_for_admin(
     let bound = match bind_with_retries(endpoint) {
         Err(error) if may_move && error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(
-                "{endpoint} is in use, so the admin listener takes a free port. Set admin.listener \
-                 for a fixed one"
+                "{endpoint} is in use, so the admin listener takes a free port. Set \
+                 admin.listener to choose a fixed port"
             );
             quorate_ring::bind_all(&endpoint.host, 0)
         }

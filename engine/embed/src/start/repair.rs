@@ -88,8 +88,8 @@ fn repair(
             let asked: Vec<String> = endpoints.iter().map(Endpoint::to_string).collect();
             tracing::error!(
                 ?asked,
-                "no other voter that responds can repair the damaged log. Start the other voters, \
-                 then start this node again"
+                "no reachable voter can repair the damaged log. Start the other voters, then \
+                 start this node again"
             );
             return false;
         }

@@ -371,12 +371,12 @@ impl Node {
                 .collect();
             let is_voter = ids.contains(&self.config.node_id);
             let role = if is_voter { "voter" } else { "observer" };
-            tracing::info!(role, voters = ?ids, "the log names the voters");
+            tracing::info!(role, voters = ?ids, "using the voter set stored in the log");
         }
         if !records.is_empty() && !self.config.voters.is_empty() && !self.formats_itself() {
             tracing::warn!(
-                "controller.quorum.voters has no effect: the log names the voters. Replace the key \
-                 by controller.quorum.bootstrap.servers"
+                "controller.quorum.voters has no effect, because the voter set is stored in the \
+                 log. Replace the key with controller.quorum.bootstrap.servers"
             );
         }
         Ok(records)
@@ -633,7 +633,7 @@ impl Node {
                     ClientLoop::serve(ring, clock, connections, unread, lane, stop, wait, metrics);
                 // Stop the node, or clients would connect and never be served.
                 if let Err(error) = looped.run() {
-                    panic!("the ring of a client loop failed: {error}");
+                    panic!("the I/O engine of a client loop failed: {error}");
                 }
             })?;
             let waker = waker

@@ -11,8 +11,8 @@ pub(super) fn warn_of_setup(config: &ServerConfig, is_embedded: bool) {
         warn_of_listeners(config);
     } else if config.is_voter() && config.voters.len() > 2 && !config.founds_with_all() {
         tracing::warn!(
-            "if most of the initial voters ever start with empty directories, they can bootstrap a \
-             second cluster. Set quorum.founding=all on all of them to prevent that"
+            "if a majority of the initial voters ever start with empty directories, they can \
+             bootstrap a second cluster. Set quorum.founding=all on all of them to prevent that"
         );
     }
     warn_of_plain_listeners(config);

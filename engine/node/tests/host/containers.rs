@@ -39,7 +39,7 @@ pub fn start_takes_the_layer_of_a_container_with_one_warning() -> TestResult {
     let Ok(layer) = Mounted::overlay("", dir.path()) else {
         return skip("the right to mount an overlayfs");
     };
-    let words = "the data goes with the container";
+    let words = "the data is lost when the container is removed";
     assert_serves(&mut node_on(&layer.0)?, &[], words, "lost_with_container");
     Ok(())
 }

@@ -41,13 +41,14 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
     match refused.reason {
         RefusalReason::OtherDirectory if !refused.holder.is_defined() => format!(
             "data directory {its_directory} will replace the lost data directory of voter {id}. \
-             The voter does not count until all other voters are in sync and have stored the new \
-             directory. Start all other voters"
+             The voter does not count towards a majority until all other voters are in sync and \
+             have stored the new directory. Start all other voters"
         ),
         RefusalReason::OtherDirectory if refused.holder == refused.replica.directory_id => format!(
             "voter {id} at {its_address} was emptied and formatted with its old directory id \
-             {holder}, so it has forgotten its records and votes. It does not count until it \
-             replaces the old directory under a leader. Start all other voters"
+             {holder}, so it has forgotten its records and votes. It does not count towards a \
+             majority until a leader accepts it in place of the old directory. Start all other \
+             voters"
         ),
         RefusalReason::OtherDirectory => format!(
             "two processes use node.id {id}: {its_address} with data directory {its_directory} is \

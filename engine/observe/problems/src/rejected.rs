@@ -5,9 +5,9 @@ use crate::refused::address;
 use crate::{Problem, ProblemKind};
 use quorate_raft::{HistoryId, Mismatch, Rejected};
 
-const ADVICE: &str = "Both logs stay as they are. Find out which one has your records. Stop the \
-                      nodes of the other one, and format them as new nodes (see \"Two \
-                      histories\" in docs/repair.md)";
+const ADVICE: &str = "Neither log is changed. Find out which log has your records. Stop the nodes \
+                      of the other log, and format them as new nodes (see \"Two histories\" in \
+                      docs/repair.md)";
 
 /// Formats a log history id for messages to the operator.
 #[must_use]
@@ -38,8 +38,8 @@ pub fn problem(rejected: &Rejected) -> Problem {
             history_name(own)
         ),
         Mismatch::LacksCommitted { committed } => format!(
-            "it leads, but lacks records before offset {committed} that this node knows to be \
-             committed. So its log has another history. {ADVICE}"
+            "it is a leader, but lacks records before offset {committed} that this node knows to \
+             be committed. So its log has another history. {ADVICE}"
         ),
         Mismatch::Name => "its quorum has another name. Correct the address, or give the new node \
                            the quorum.name or --initial-cluster-token of its quorum"

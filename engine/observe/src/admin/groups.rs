@@ -41,13 +41,13 @@ fn spaces(report: &GroupReport) -> [Space; 3] {
             "offsets",
             bytes(report.offsets.bytes()),
             Some(bytes(GroupOffsets::BYTES_MAX)),
-            "new groups cannot commit. Delete unused ones with `quorate group delete`",
+            "new groups cannot commit offsets. Delete unused groups with `quorate group delete`",
         ),
         (
             "members",
             bytes(report.members_bytes),
             Some(bytes(GroupMembers::BYTES_MAX)),
-            "further groups rebalance after each change of the leader",
+            "additional groups rebalance after each leader change",
         ),
         (
             "log",
@@ -80,8 +80,8 @@ impl<'a> Groups<'a> {
         let warning = |(space, bytes, max, then): Space| {
             let max = max.filter(|max| bytes >= max / 100 * WARNING_PERCENT)?;
             Some(format!(
-                "Groups take {bytes} of {max} bytes of their space \"{space}\". \
-                 At the bound, {then}."
+                "Consumer groups use {bytes} of {max} bytes of their space \"{space}\". At the \
+                 limit, {then}."
             ))
         };
         Self {
@@ -101,7 +101,8 @@ pub(super) fn write_groups(page: &mut Exposition, report: &GroupReport) {
         report.offsets.iter().count(),
     );
     let name = "quorate_group_lag";
-    let help = "Offsets between the committed offset of a group and the latest one, on the leader.";
+    let help =
+        "Consumer group lag on the leader: the latest offset minus the group's committed offset.";
     page.family(name, Kind::Gauge, help);
     for group in shown(report) {
         page.sample(name, &[("group", group.name)], group.lag);
@@ -110,13 +111,17 @@ pub(super) fn write_groups(page: &mut Exposition, report: &GroupReport) {
     page.family(
         name,
         Kind::Gauge,
-        "Bytes that consumer groups take, by space.",
+        "Bytes used by consumer groups, by storage space.",
     );
     for (space, bytes, ..) in spaces(report) {
         page.sample(name, &[("space", space)], bytes);
     }
     let name = "quorate_group_bytes_max";
-    page.family(name, Kind::Gauge, "The bound of each space that has one.");
+    page.family(
+        name,
+        Kind::Gauge,
+        "Size limit in bytes of each storage space for consumer groups that has a limit.",
+    );
     for (space, _, max, _) in spaces(report) {
         if let Some(max) = max {
             page.sample(name, &[("space", space)], max);

@@ -108,8 +108,8 @@ pub(super) fn readiness(
 fn damage(signs: &Signs) -> Option<Check> {
     let says = match signs.repair {
         RepairState::Sound => return None,
-        RepairState::Repairing => "damaged records are being repaired with those of another voter",
-        RepairState::Lacking => "DAMAGED: no other voter that responds has the damaged records",
+        RepairState::Repairing => "damaged records are being repaired from another voter's copy",
+        RepairState::Lacking => "DAMAGED: no reachable voter has a copy of the damaged records",
     };
     Some(Check::new("log", !signs.has(Fault::Damaged), says))
 }
@@ -198,7 +198,8 @@ fn epoch_begun(status: &NodeStatus) -> Check {
     match status.high_watermark {
         Some(offset) => Check::new("high-watermark", true, format!("{offset}")),
         None => {
-            let says = "unknown: no record of this epoch is on a majority of the voters yet";
+            let says = "unknown: no record of this epoch has been replicated to a majority of the \
+                        voters yet";
             Check::new("high-watermark", false, says)
         }
     }
@@ -234,8 +235,10 @@ fn caught_up(status: &NodeStatus, signs: &Signs) -> Check {
     let behind = leader.map(|leader| leader.0.saturating_sub(status.log_end.0).max(0));
     let says = match (behind, signs.behind_ms) {
         (None, _) => "the leader has not reported its high watermark yet".to_owned(),
-        (Some(0), _) => "all committed records are here".to_owned(),
-        (Some(behind), None) => format!("{behind} committed records behind since the start"),
+        (Some(0), _) => "this node has all committed records".to_owned(),
+        (Some(behind), None) => {
+            format!("{behind} committed records behind; not caught up since the node started")
+        }
         (Some(behind), Some(ms)) => {
             format!("{behind} committed records behind; last caught up {ms} ms ago")
         }

@@ -25,15 +25,16 @@ pub(super) fn write_keys(page: &mut Exposition, keys: KeyReport) {
     page.one("quorate_keys", Kind::Gauge, help, keys.count);
     let help = "The value of conditions.keys.max; 0 without conditions=on.";
     page.one("quorate_keys_max", Kind::Gauge, help, keys.max);
-    let help = "Memory of the index of the keys.";
+    let help = "Memory used by the key index, in bytes.";
     page.one("quorate_key_index_bytes", Kind::Gauge, help, keys.bytes);
-    let help = "Offsets that the index of the keys has not read yet. A leader needs 0 for keys.";
+    let help =
+        "Offsets that the key index has not read yet. A leader serves keys only when this is 0.";
     page.one("quorate_key_index_lag", Kind::Gauge, help, keys.lag);
 }
 
 pub(super) fn write_snapshot(page: &mut Exposition, status: &NodeStatus) {
     let keeping = &status.keeping;
-    let help = "1 for what the log does with old records (cleanup.policy).";
+    let help = "1 for the active cleanup.policy, which decides what happens to old records.";
     let name = "quorate_log_cleanup_policy";
     let policy = keeping.policy.cleanup.to_string();
     page.family(name, Kind::Gauge, help);
@@ -52,7 +53,7 @@ pub(super) fn write_snapshot(page: &mut Exposition, status: &NodeStatus) {
         page.one("quorate_snapshot_age_seconds", Kind::Gauge, help, seconds);
     }
     if let Some(percent) = keeping.making_percent {
-        let help = "How far the snapshot is that is being made.";
+        let help = "Progress of the snapshot that is being created.";
         page.one(
             "quorate_snapshot_making_percent",
             Kind::Gauge,
@@ -61,13 +62,14 @@ pub(super) fn write_snapshot(page: &mut Exposition, status: &NodeStatus) {
         );
     }
     if let Some(bytes) = keeping.loaded_bytes {
-        let help = "Bytes that are here of the snapshot that is loaded from the leader.";
+        let help =
+            "Bytes received so far of the snapshot that is being downloaded from the leader.";
         page.one("quorate_snapshot_loaded_bytes", Kind::Gauge, help, bytes);
     }
 }
 
 pub(super) fn write_snapshot_failures(page: &mut Exposition, failures: &SnapshotFailures) {
-    let help = "Snapshots that this node could not make.";
+    let help = "Snapshots that this node failed to create.";
     let name = "quorate_snapshot_failures_total";
     page.one(name, Kind::Counter, help, failures.count);
     let help = "1 if the last snapshot has failed, so that the log only grows.";
@@ -79,31 +81,33 @@ pub(super) fn write_log(page: &mut Exposition, log: &LogMetrics, syncs: &Histogr
     for (name, help, scale, histogram) in [
         (
             "quorate_log_write_seconds",
-            "Writing one group. With log.flush.method dsync or thread this includes the flush.",
+            "Time to write one group of batches. With log.flush.method dsync or thread this \
+             includes the flush.",
             SECONDS,
             &log.write,
         ),
         (
             "quorate_log_flush_seconds",
-            "Flushing one group. With log.flush.method dsync or thread this includes the write.",
+            "Time to flush one group of batches. With log.flush.method dsync or thread this \
+             includes the write.",
             SECONDS,
             &log.flush,
         ),
         (
             "quorate_log_sync_seconds",
-            "Writing and flushing one group, with any log.flush.method.",
+            "Time to write and flush one group of batches, with any log.flush.method.",
             SECONDS,
             syncs,
         ),
         (
             "quorate_log_group_bytes",
-            "Bytes of a group's batches.",
+            "Bytes of batches per group commit.",
             BYTES,
             &log.group_bytes,
         ),
         (
             "quorate_log_group_batches",
-            "Batches of a group.",
+            "Batches per group commit.",
             NUMBERS,
             &log.group_batches,
         ),
@@ -124,7 +128,7 @@ pub(super) fn write_log_files(page: &mut Exposition, files: LogFiles) {
     let help = "Segments, the active one included.";
     page.one("quorate_log_segments", Kind::Gauge, help, files.segments);
     let help = "Bytes of the segment files. The active segment counts with its full size, because \
-                it is allocated in advance.";
+                it is preallocated.";
     page.one("quorate_log_bytes", Kind::Gauge, help, files.bytes);
 }
 

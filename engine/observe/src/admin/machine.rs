@@ -35,22 +35,22 @@ pub(super) fn write(page: &mut Exposition, report: MachineReport) {
         ),
         (
             "quorate_state_lowest_version",
-            "The active version. All voters run it or a later one.",
+            "Active version of the state machine. All voters run this version or a later one.",
             report.lowest_version.into(),
         ),
         (
             "quorate_state_applied_offset",
-            "The state has applied the records before this offset.",
+            "End of the records that the state machine has applied (exclusive).",
             report.applied.0,
         ),
         (
             "quorate_state_checked_offset",
-            "Last offset at which a majority had the hash of this state.",
+            "Last offset at which this node's state hash matched that of a majority.",
             report.checked.0,
         ),
         (
             "quorate_state_differs",
-            "1 while the alarm of differing states lasts.",
+            "1 while the alarm about differing states of the voters is active.",
             report.differs_at.is_some().into(),
         ),
     ] {

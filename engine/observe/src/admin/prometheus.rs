@@ -188,14 +188,14 @@ impl Scrape<'_> {
 
     fn write_security(&self, page: &mut Exposition) {
         let name = "quorate_certificate_days";
-        let help = "Days until the certificate of an encrypted listener ends.";
+        let help = "Days until the certificate of an encrypted listener expires.";
         page.family(name, Kind::Gauge, help);
         let guard = self.shared.guard.as_ref();
         for (listener, days) in guard.iter().flat_map(|guard| guard.days_left(self.wall_ms)) {
             page.sample(name, &[("listener", &*listener)], days);
         }
         let (requests, logins) = guard.map_or((0, 0), |guard| guard.denials());
-        let help = "Requests that were refused because their user lacks a right.";
+        let help = "Requests that were refused because their user lacks a permission.";
         page.one(
             "quorate_requests_denied_total",
             Kind::Counter,
@@ -540,7 +540,7 @@ fn write_kafka_sensors(page: &mut Exposition, now: Instant, metrics: &Metrics) {
 
 fn write_commits(page: &mut Exposition, commits: &CommitStages) {
     let name = "quorate_commit_seconds";
-    let help = "From the append of a batch to its commit, at the leader.";
+    let help = "Time from the append of a batch to its commit, at the leader.";
     page.family(name, Kind::Histogram, help);
     page.histogram(name, &[], &SECONDS, &commits.commit);
     let name = "quorate_commit_stage_seconds";
@@ -647,12 +647,12 @@ fn write_raft(page: &mut Exposition, raft: &RaftMetrics) {
         ),
         (
             "quorate_loop_turns_total",
-            "Turns of the raft loop.",
+            "Iterations of the raft loop.",
             &raft.turns,
         ),
         (
             "quorate_ring_enters_total",
-            "System calls of the raft loop's ring.",
+            "System calls made by the raft loop's I/O engine.",
             &raft.ring.enters,
         ),
         (
@@ -672,7 +672,7 @@ fn write_raft(page: &mut Exposition, raft: &RaftMetrics) {
         ),
         (
             "quorate_ring_overflows_total",
-            "Turns in which the raft loop's completion queue was too small.",
+            "Iterations in which the raft loop's completion queue was too small.",
             &raft.ring.overflows,
         ),
     ] {

@@ -24,7 +24,8 @@ pub(super) fn write_channel(page: &mut Exposition, traffic: &Traffic) {
         ("sent", &traffic.sent_bytes, &traffic.accepted_sent_bytes),
     ] {
         let name = format!("quorate_peer_{verb}_bytes_total");
-        let help = format!("Bytes {verb} on those connections and on the controller listeners.");
+        let help =
+            format!("Bytes {verb} on outgoing peer connections and on the controller listeners.");
         page.one(&name, Kind::Counter, &help, opened.get() + accepted.get());
     }
 }

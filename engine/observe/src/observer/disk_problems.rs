@@ -37,7 +37,7 @@ impl DiskProblems {
         if is_filling || replica.is_disk_full() {
             let cause = match replica.is_disk_full() {
                 true => "its disk is full, so it cannot help to commit records",
-                false => "the log will soon have filled its disk",
+                false => "the log will soon fill its disk",
             };
             let text = format!(
                 "{cause}. Free disk space, or keep fewer records (see \"Disk space\" in \
@@ -75,10 +75,13 @@ impl DiskProblems {
         let last = end.0 - 1;
         let follows = match lacks {
             true => {
-                "No other voter that responds has these records, so they stay as they are. \
-                     Start the other voters, or see"
+                "No other voter that responds has these records, so they cannot be repaired. \
+                 Start the other voters, or see"
             }
-            false => "The node takes these records from another voter. If this lasts, see",
+            false => {
+                "The node is repairing these records from another voter. If the problem persists, \
+                 see"
+            }
         };
         let problem = Problem::new(
             ProblemKind::DamagedLog,

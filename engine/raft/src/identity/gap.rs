@@ -28,8 +28,9 @@ use crate::types::{Epoch, Instant, NodeId, OffsetAndEpoch};
 const NO_NUMBERS: &str = "too few offsets or epochs are left after the backup, or the clock is \
     after the year 2079. Set the clock, or restore with --offset-gap";
 
-const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than 10 s. The gap \
-    after the backup follows the clock, so a majority must agree on the time. Set the clocks";
+const OTHER_CLOCK: &str = "a restored voter whose clock differs by more than 10 s. The offset gap \
+                           after the backup follows the clock, so a majority must agree on the \
+                           time. Synchronize the clocks";
 
 const CLOCK_TOLERANCE_S: u64 = 10;
 

@@ -47,7 +47,8 @@ fn is_imported(cx: &Context) -> Result<bool, Refusal> {
 fn check_followers(cx: &Context) -> Result<(), Refusal> {
     if cx.broker.options.rules.for_kraft {
         return Err(refused(
-            "this log is kept for Kafka's controllers, which cannot read it then",
+            "users and ACLs cannot be stored in a log with records=kraft, because Kafka's \
+             controllers cannot read it afterwards",
         ));
     }
     match &cx
@@ -57,8 +58,8 @@ fn check_followers(cx: &Context) -> Result<(), Refusal> {
     {
         [] => Ok(()),
         ids => Err(refused(format!(
-            "these nodes are Kafka's, or run a release before 0.4.0: {}. Upgrade them, or \
-             remove them for good",
+            "these nodes run Kafka, or a release before 0.4.0: {}. Upgrade them, or remove them \
+             permanently",
             named(ids)
         ))),
     }
@@ -79,21 +80,23 @@ impl AccessImport {
         is_late: bool,
     ) -> Result<Option<Offset>, Refusal> {
         let guard = cx.broker.options.guard.as_deref();
-        let guard = guard.ok_or_else(|| refused("this node has no users and no rules"))?;
+        let guard = guard.ok_or_else(|| refused("this node has no users and no ACLs to import"))?;
         if is_imported(cx)? {
             return append(cx, &[]).map(Some);
         }
         self.failure.take().map_or(Ok(()), Err)?;
         if self.is_running() {
             return match is_late {
-                true => Err(late("the import goes on. Ask again")),
+                true => Err(late(
+                    "the import of users and ACLs is still in progress. Try again",
+                )),
                 false => Ok(None),
             };
         }
         check_followers(cx)?;
         if guard.switch_checksum() != checksum {
             return Err(refused(
-                "the files of the leader have just changed. Try again",
+                "the leader's user or ACL files have just changed. Try again",
             ));
         }
         match cx.replica.prepare_log_version(cx.now, ACCESS_IN_LOG) {
@@ -110,7 +113,9 @@ impl AccessImport {
                  Start them with release 0.4.0 or later, and try again",
                 named(&ids)
             ))),
-            Err(_) => Err(late("the voters or the leader are changing. Try again")),
+            Err(_) => Err(late(
+                "a voter change or a leader change is in progress. Try again",
+            )),
         }
     }
 
@@ -135,7 +140,7 @@ impl AccessImport {
             .and_then(|()| self.append_next(cx, guard))
         {
             tracing::warn!(
-                "users and rules stay in the files of the nodes: {}. To move them into the log, \
+                "users and ACLs stay in the files of the nodes: {}. To move them into the log, \
                  run `quorate security switch`",
                 refusal.message
             );

@@ -151,7 +151,7 @@ impl Changes {
                 .push(refuse(ErrorCode::INVALID_REQUEST, message));
         };
         if key.id < 0 || !key.directory_id.is_defined() {
-            let message = "the request names no node id or no directory id";
+            let message = "the request lacks a node id or a directory id";
             return cx
                 .responses
                 .push(refuse(ErrorCode::INVALID_REQUEST, message));
@@ -227,8 +227,9 @@ impl Changes {
             return cx.responses.push(refuse("kraft.version can be 0 or 1"));
         }
         if level < current {
-            let message = "kraft.version cannot fall: the log names the voters, and no release \
-                           without that could read it";
+            let message = "kraft.version cannot be downgraded, because the voter set is already \
+                           stored in the log, and a release without that feature could not read \
+                           it";
             return cx.responses.push(refuse(message));
         }
         // A repeated request waits for the commit, as the first one did.
@@ -501,8 +502,9 @@ fn locked_nodes(now: Now, replica: &Replica, kind: &ChangeKind) -> Vec<NodeId> {
 }
 
 fn configured_voters() -> Refusal {
-    let message = "controller.quorum.voters names the voters of this quorum (kraft.version 0), so \
-                   they cannot change. Run quorate quorum upgrade first, while all voters run";
+    let message = "this quorum has static voters from controller.quorum.voters (kraft.version 0), \
+                   so they cannot change. Run quorate quorum upgrade first, while all voters are \
+                   running";
     Refusal::new(ErrorCode::UNSUPPORTED_VERSION, message)
 }
 
@@ -531,8 +533,8 @@ fn refusal(
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             true,
             format!(
-                "these nodes are locked, so they could not lead: {}. Their logs say which users \
-                 or rules they lack. Run quorate security copy there, and try again",
+                "these nodes are locked, so they could not lead: {}. Their log output says which \
+                 users or ACLs they lack. Run quorate security copy on those nodes, and try again",
                 named(&locked)
             ),
         ),
@@ -541,7 +543,7 @@ fn refusal(
         VoterChangeError::LoggedVoters => (
             ErrorCode::INVALID_UPDATE_VERSION,
             false,
-            "the log names the voters already".to_owned(),
+            "the voter set is already stored in the log, so no upgrade is needed".to_owned(),
         ),
         VoterChangeError::Unsupported(ids) => return unsupported(replica, kind, &ids),
         VoterChangeError::NotReady => (ErrorCode::REQUEST_TIMED_OUT, true, not_ready(now, replica)),
@@ -558,7 +560,8 @@ fn refusal(
         VoterChangeError::AlreadyVoter => (
             ErrorCode::DUPLICATE_VOTER,
             false,
-            "a voter has this node id. To replace its data directory, remove that voter first"
+            "a voter already has this node id. To replace its data directory, remove that voter \
+             first"
                 .to_owned(),
         ),
         VoterChangeError::NotVoter => (
@@ -590,7 +593,7 @@ fn refusal(
         VoterChangeError::HandingOver => (
             ErrorCode::REQUEST_TIMED_OUT,
             true,
-            "the leader hands over leadership. Try again".to_owned(),
+            "a leadership transfer is in progress. Try again".to_owned(),
         ),
         VoterChangeError::NoSuccessor => (
             ErrorCode::REQUEST_TIMED_OUT,
@@ -605,7 +608,7 @@ fn refusal(
 
 fn not_ready(now: Now, replica: &Replica) -> String {
     match &replica.raft().awaited_replicas(now.instant)[..] {
-        [] => "the change before this one is not committed yet. Try again".to_owned(),
+        [] => "the previous change is not committed yet. Try again".to_owned(),
         ids => format!(
             "nodes {} do not respond to the leader, so nothing was changed. Check that they run, \
              and try again",
@@ -664,8 +667,8 @@ fn unsupported(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal
         ChangeKind::Policy { .. } => (
             ErrorCode::UNSUPPORTED_VERSION,
             format!(
-                "nodes {named} have not said that they can load a snapshot. Start them with this \
-                 release. A node of Kafka cannot take part in a quorum that removes records"
+                "nodes {named} have not confirmed that they can load a snapshot. Start them with \
+                 this release. A node of Kafka cannot take part in a quorum that removes records"
             ),
         ),
         _ => (
@@ -681,7 +684,7 @@ fn unsupported(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal
 
 fn invalid_voters(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, bool) {
     let ChangeKind::Reassign { target, .. } = kind else {
-        let message = "the quorum needs this voter: it is the only one";
+        let message = "cannot remove this voter, because it is the only one";
         return (Refusal::new(ErrorCode::INVALID_REQUEST, message), false);
     };
     let is_unknown = |id: &&NodeId| replica.raft().replica_with_id(now.instant, **id).is_none();

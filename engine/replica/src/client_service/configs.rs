@@ -101,7 +101,7 @@ pub(super) fn with_changes(
         }
         if has_keys && !machine.is_compacted {
             return Err(refusal(
-                "keeps no record for each key, which conditions=on needs",
+                "does not keep the latest record of each key, which conditions=on requires",
             ));
         }
     }
@@ -246,12 +246,13 @@ impl Broker {
         let (policy, settings) = with_changes(replica, configs)?;
         let is_shared = self.options.rules.for_kraft;
         if is_shared && policy.cleanup != Cleanup::Keep {
-            let message = "with records=kraft the log keeps everything: Kafka's nodes decide what \
-                           a snapshot holds";
+            let message = "records cannot be removed with records=kraft, because Kafka's nodes \
+                           decide what a snapshot contains";
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         if is_shared && settings != ConditionSettings::default() {
-            let message = "with records=kraft there are no conditions: records have no headers";
+            let message =
+                "with records=kraft there are no conditions, because its records have no headers";
             return Err((ErrorCode::INVALID_CONFIG, message.to_owned()));
         }
         Ok(policy)
@@ -423,9 +424,8 @@ fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
     let mut configs = resource.configs.iter();
     let set = configs.find(|config| config.config_operation != DELETE);
     let message = set.map(|config| match config.name.contains("throttle") {
-        true => "the only dynamic configuration of a quorum says how much of its log is kept \
-                 (cleanup.policy and its settings, of the log's topic). Its replication cannot be \
-                 throttled: leave --throttle out"
+        true => "replication cannot be throttled in a quorum, so leave --throttle out. The only \
+                 dynamic configuration is that of the log's topic, such as cleanup.policy"
             .to_owned(),
         false
             if POLICY_SETTINGS.contains(&&*config.name)
@@ -437,7 +437,8 @@ fn without_policy(resource: &AlteredResource) -> AlteredResourceResponse {
             )
         }
         false => format!(
-            "{:.100} cannot be set here. A quorum has only these settings, of the log's topic: {}",
+            "{:.100} cannot be set here. A quorum supports only these settings, which belong to \
+             the log's topic: {}",
             config.name,
             [&POLICY_SETTINGS[..], &ConditionSettings::NAMES]
                 .concat()

@@ -60,7 +60,8 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
         | ApiRequest::ListPartitionReassignments(_) => ErrorCode::NOT_CONTROLLER,
         _ => ErrorCode::NOT_COORDINATOR,
     };
-    let text = "no majority of the voters confirms that this node leads. Look for the leader";
+    let text = "this node could not confirm its leadership with a majority of the voters. Find \
+                the current leader, and try again";
     requester.answer(requester.refusal(request, error, text))
 }
 

@@ -157,8 +157,9 @@ impl Groups {
             if stored == Ok(false) && self.warnings.admit(cx.now.instant).is_some() {
                 tracing::warn!(
                     ?group,
-                    "no room is left to store the members of a consumer group, so it will \
-                     rebalance under the next leader. See quorate_group_bytes"
+                    "cannot store the members of a consumer group, because the size limit is \
+                     reached. The group will rebalance after the next leader change. See \
+                     quorate_group_bytes"
                 );
             }
             stored.is_err()

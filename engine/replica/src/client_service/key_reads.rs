@@ -172,7 +172,8 @@ impl KeyReads {
                 _ => None,
             },
         };
-        let text = "the leader is still reading its keys, or waits for its disk. Ask again";
+        let text =
+            "the leader is still building its key index, or is waiting for its disk. Try again";
         let late = || {
             (read.deadline <= cx.now.instant)
                 .then(|| refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text))
@@ -186,7 +187,8 @@ impl KeyReads {
     }
 }
 
-const UNREADABLE: &str = "the leader cannot read the record of this key. Its log says why";
+const UNREADABLE: &str =
+    "the leader cannot read the record of this key. See the leader's log output for the cause";
 
 fn refusal(error_code: ErrorCode, text: &str) -> GetKeyResponse {
     GetKeyResponse {
@@ -239,7 +241,7 @@ fn found(
         return refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE);
     };
     if room.last == 0 || room.plenty == 0 && value.len() > SMALL_BYTES {
-        let text = "the leader's memory for responses is full. Ask again";
+        let text = "the leader's memory for responses is full. Try again";
         return refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text);
     }
     room.take(value.len());

@@ -35,8 +35,8 @@ impl Broker {
         let (raft, source) = (replica.raft(), guard.admitted_by(node));
         if source == AdmittedBy::OwnFiles {
             return Some(format!(
-                "node {node} cannot become a voter yet, because only the leader's files have \
-                 its right or password. Add them with `quorate acl add` and `quorate user add`"
+                "node {node} cannot become a voter yet, because only the leader's files have its \
+                 permission or password. Add them with `quorate acl add` and `quorate user add`"
             ));
         }
         let would_admit = |voter: &ReplicaDescription| {
@@ -62,13 +62,13 @@ impl Broker {
             .collect();
         let remedy = match source {
             AdmittedBy::Log => "Start them",
-            _ => "Start them with the leader's users, rules and super.users",
+            _ => "Start them with the leader's users, ACLs and super.users",
         };
         (!lacking.is_empty()).then(|| {
             format!(
-                "node {node} cannot become a voter yet, because these voters may lack its right or \
-                 password and would refuse it in an election: {}. {remedy}, or reassign without \
-                 them and add them again later",
+                "node {node} cannot become a voter yet, because these voters may lack its \
+                 permission or password and would refuse it in an election: {}. {remedy}, or \
+                 reassign without them and add them again later",
                 named(&lacking)
             )
         })

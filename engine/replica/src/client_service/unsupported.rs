@@ -15,7 +15,8 @@ impl Broker {
         let own = &self.identity.topic_name;
         let text = match &mut request {
             ApiRequest::AlterConfigs(_) => {
-                "Quorate changes single keys only. Use kafka-configs.sh or IncrementalAlterConfigs"
+                "Quorate does not support AlterConfigs, which replaces all keys at once. Use \
+                 kafka-configs.sh or IncrementalAlterConfigs"
             }
             ApiRequest::ElectLeaders(request) => {
                 // Only a partition result has a field for the error message.

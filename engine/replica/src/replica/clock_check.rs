@@ -115,7 +115,7 @@ impl ClockWarning {
         let Some(ClockCheck::Differs(ahead_ms)) = clock else {
             self.warn_at = None;
             if std::mem::take(&mut self.has_warned) {
-                tracing::info!("the clock of this leader does not stop retention any more");
+                tracing::info!("the clock of this leader no longer blocks retention by age");
             }
             return;
         };
@@ -123,8 +123,8 @@ impl ClockWarning {
             (self.warn_at, self.has_warned) = (Some(now.plus_ms(WARN_AGAIN_MS)), true);
             tracing::warn!(
                 ahead_ms,
-                "the clock of this leader disagrees with the majority of the voters, so it removes \
-                 no records by age. Set the right time of day on all voters"
+                "the clock of this leader disagrees with the majority of the voters, so it \
+                 removes no records by age. Synchronize the clocks of all voters"
             );
         }
     }

@@ -19,8 +19,8 @@ use quorate_raft::{CONDITIONS_IN_LOG, Offset, VoterChangeError};
 use quorate_storage::tail::NewBatch;
 use std::ops::RangeInclusive;
 
-const MISSPELT: &str = "a header resembles a condition, but is none. Use quorate.if.offset, \
-                        .absent, .other, .end or .part, or a name that is less alike";
+const MISSPELT: &str = "a header name resembles a condition, but is not a valid one. Use \
+                        quorate.if.offset, .absent, .other, .end or .part, or rename the header";
 
 /// The reason why a validated batch was not appended.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +33,7 @@ pub(crate) enum AppendError {
     Failed(FailedCondition),
     #[error("{0}")]
     NotServed(&'static str),
-    #[error("this leader is still reading its keys. Send the batch again")]
+    #[error("this leader is still building its key index. Send the batch again")]
     NotReady,
     #[error(
         "the log has reached conditions.keys.max ({0} keys). Delete keys, or raise the limit with \
@@ -71,8 +71,9 @@ impl Replica {
                  quorum policy --set conditions=on",
             ),
             _ => Some(
-                "the log serves only quorate.if.end and quorate.if.part. Keys need conditions=on, \
-                 and a cleanup.policy other than delete",
+                "the log supports only the conditions quorate.if.end and quorate.if.part. \
+                 Conditions on keys and reads by key need conditions=on, and a cleanup.policy \
+                 other than delete",
             ),
         }
     }

@@ -37,7 +37,7 @@ impl Replica {
 
     pub(super) fn on_gap_copied(&mut self, now: Now, whole: WholeSnapshot) {
         let id = whole.info.id;
-        tracing::info!(offset = %id.offset, "the restored log continues after its gap");
+        tracing::info!(offset = %id.offset, "the restored log continues after the offset gap");
         let set = whole.info.voters.as_ref();
         let set = set.filter(|set| !set.voters.is_only_policy());
         let voters = set.and_then(|set| voters_record(&self.derived.voters.listener, set));

@@ -81,17 +81,32 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::DiskFull => "the disk of this node is full. Free disk space",
-            Self::DiskStalled => "the disk of this node completes no write. Check it",
-            Self::NoLeader => "this node knows no leader. A majority must run and accept it",
-            Self::NoMajority => "this node leads, but reaches no majority. Start the other voters",
-            Self::MajorityFull => "the disks of too many other voters are full. Free disk space",
-            Self::StateStalled => "a method of the state or a read does not return. Check it",
-            Self::Stopped => "this node has stopped. Its calls return the reason",
-            Self::Damaged => "records of this node are damaged. Start the other voters",
-            Self::Behind => {
-                "this node is behind its leader. Wait, or check its disk, network and state"
+            Self::DiskStalled => "writes to the disk of this node are stalled. Check the disk",
+            Self::NoLeader => {
+                "this node knows no leader. A majority of the voters must be running and accept \
+                 this node"
             }
-            Self::SnapshotsFail => "this node cannot make a snapshot. Its log names the cause",
+            Self::NoMajority => {
+                "this node is the leader, but cannot reach a majority of the voters. Start the \
+                 other voters"
+            }
+            Self::MajorityFull => "the disks of too many other voters are full. Free disk space",
+            Self::StateStalled => {
+                "a state machine method or a read callback does not return. Check a stack trace \
+                 of the thread `apply`"
+            }
+            Self::Stopped => "this node has stopped. Its calls return the reason",
+            Self::Damaged => {
+                "records of this node are damaged. Start the other voters, so that the node can \
+                 repair the records"
+            }
+            Self::Behind => {
+                "this node is behind its leader. Wait, or check its disk, network and state \
+                 machine"
+            }
+            Self::SnapshotsFail => {
+                "this node cannot make a snapshot. See its log output for the cause"
+            }
         })
     }
 }

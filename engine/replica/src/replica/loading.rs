@@ -198,8 +198,8 @@ impl Replica {
                 tracing::error!(
                     %error,
                     end_offset = %id.offset,
-                    "cannot load the snapshot of the leader. The node tries again by itself. If \
-                     this error stays, look at the disks of both nodes"
+                    "cannot load the snapshot of the leader. The node retries automatically. If \
+                     this error persists, check the disks of both nodes"
                 );
                 self.raft.on_snapshot_refused(at, id, &mut self.outputs);
             }
@@ -223,8 +223,8 @@ impl Replica {
             tracing::error!(
                 end_offset = %id.offset,
                 cluster_id = said,
-                "refused the snapshot of the leader: it is of another cluster, or names a voter \
-                 without an address"
+                "refused the snapshot of the leader: it comes from another cluster, or lists a \
+                 voter without an address"
             );
             let out = &mut self.outputs;
             return self.raft.on_snapshot_refused(now.instant, id, out);

@@ -236,7 +236,7 @@ impl Replica {
                 if self.damage.tries.fail() {
                     tracing::error!(
                         %offset,
-                        "no other voter that responds has the damaged record at this offset. The \
+                        "no reachable voter has a copy of the damaged record at this offset. The \
                          node tries again every 10 seconds. Start the other voters"
                     );
                 }

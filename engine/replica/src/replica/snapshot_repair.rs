@@ -249,7 +249,8 @@ impl Replica {
         };
         tracing::info!(
             end_offset = %damaged.offset,
-            "repaired the log: its damaged snapshot is replaced, or the log has its records"
+            "repaired the log: its damaged snapshot was replaced, or is not needed because the \
+             log still has its records"
         );
         let info = self.snapshots.remove(damaged);
         if let Some(info) = info.filter(|_| next != before) {

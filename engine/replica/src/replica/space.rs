@@ -155,12 +155,12 @@ impl Replica {
         match (space.room, room) {
             (FreeSpace::Enough | FreeSpace::Scarce, FreeSpace::Lacking) => tracing::error!(
                 bytes = asked.least,
-                "the disk is full: it has no room for the next snapshot. A leader rejects client \
-                 appends and tries to hand over leadership. Free disk space; the node recovers \
+                "the disk is full: it has no space for the next snapshot. A leader rejects client \
+                 appends and tries to transfer leadership. Free disk space; the node recovers \
                  within seconds, without a restart"
             ),
             (FreeSpace::Lacking, FreeSpace::Enough | FreeSpace::Scarce) => {
-                tracing::info!("the disk has room for the next snapshot again");
+                tracing::info!("the disk has space for the next snapshot again");
             }
             _ => {}
         }

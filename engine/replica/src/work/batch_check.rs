@@ -25,8 +25,8 @@ pub struct CheckId(pub(crate) u64);
 pub type Admits = fn(&quorate_format::Record<'_>) -> bool;
 
 /// The error message for a record that the state machine does not accept.
-pub(crate) const NOT_ADMITTED: &str = "the log belongs to a state machine that does not admit it. \
-                                       Write through the program that runs the nodes";
+pub(crate) const NOT_ADMITTED: &str = "the log belongs to a state machine that does not admit \
+    this record. Write through the application that runs the nodes";
 
 /// The rules for checking and hashing the keys of a batch.
 #[derive(Clone, Copy, Debug, Default)]

@@ -101,7 +101,7 @@ impl World {
         let is_outdated = self
             .rollout()
             .is_some_and(|rollout| rollout.raises > 0 && !rollout.upgraded.contains(&node));
-        if !is_outdated || !reason.contains("Start the newer program") {
+        if !is_outdated || !reason.contains("Start the newer binary") {
             return Err(Violation::State(format!("node {}: {reason}", id_of(node))));
         }
         self.later(0, FollowUp::NewProgram(node, self.nodes[node].incarnation));

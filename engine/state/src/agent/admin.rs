@@ -11,7 +11,7 @@ use quorate_wire::propose::{AdminTask, ProposeResponse};
 
 /// Delay before an administrative request is sent to the leader again.
 const AGAIN_MS: u64 = 100;
-const NO_SNAPSHOT: &str = "the state has no snapshot. Implement StateMachine::snapshot";
+const NO_SNAPSHOT: &str = "the state machine has no snapshot. Implement StateMachine::snapshot";
 
 enum Stage {
     /// The administrative request is to be sent to the leader at the given time.

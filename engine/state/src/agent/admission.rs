@@ -19,8 +19,8 @@ use std::collections::VecDeque;
 const APPLY_IS_LIMIT_MS: u64 = 200;
 /// The number of nodes assumed to propose at this node's rate when estimating the apply backlog.
 const SHARING_NODES: u64 = 3;
-const TOO_SLOW: &str = "the state machine applies commands more slowly than they arrive. Propose \
-                        less, or make apply faster";
+const TOO_SLOW: &str = "the state machine applies commands more slowly than they arrive. Lower \
+                        the proposal rate, or make apply faster";
 
 /// The stage of the check whether the state machine version that a proposal requires is active.
 ///

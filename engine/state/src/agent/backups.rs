@@ -86,7 +86,8 @@ impl Backups {
             }
             CommittedRead::Pending(id) => self.reading.push((id, to, request.position < 0)),
             CommittedRead::OutOfRange => {
-                let text = "the leader has changed, or has removed this part. Save again";
+                let text = "the leader has changed, or has removed data that the backup still \
+                            needs. Start the backup again";
                 return cx
                     .out
                     .refuse(to, FetchState, ErrorCode::OFFSET_OUT_OF_RANGE, text);

@@ -21,8 +21,8 @@ pub(super) const FIRST_ID: u64 = 1 << 62;
 pub(super) const HOLD_MS: u64 = 2_000;
 /// The default delay before a retry.
 pub(super) const RETRY_MS: u64 = 10;
-pub(super) const NOT_LEADER: &str = "the node that was asked does not lead";
-pub(super) const NO_MAJORITY: &str = "the leader reaches no majority of the voters";
+pub(super) const NOT_LEADER: &str = "the node that received the request is not the leader";
+pub(super) const NO_MAJORITY: &str = "the leader cannot reach a majority of the voters";
 
 /// The node's configured limits that the agent must respect.
 #[derive(Clone, Copy, Debug)]

@@ -145,8 +145,9 @@ impl Hashes {
             Some(last) if (last.end, last.version) == (hash.end, hash.version) && *last != hash => {
                 tracing::error!(
                     offset = %hash.end,
-                    "this node has written different snapshots of one state. Remove the HashMap, \
-                     the clock or the random number from StateMachine::snapshot"
+                    "this node has written different snapshots of the same state. \
+                     StateMachine::snapshot must be deterministic, so check it for HashMap \
+                     iteration, clocks and random numbers"
                 );
                 (self.excused, self.self_check) = (Offset(i64::MAX), None);
                 false
@@ -256,8 +257,8 @@ impl Hashes {
         if let Some(offset) = self.differs_at.filter(|_| self.differs_at != alarm_before) {
             tracing::error!(
                 %offset,
-                "the states of the voters differ, and this node goes on. See \
-                 \"Replicas that differ\" in docs/state-machines.md"
+                "the states of the voters differ, and this node keeps running. See \"Replicas \
+                 that differ\" in docs/state-machines.md"
             );
         }
         self.assert_invariants();

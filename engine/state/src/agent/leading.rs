@@ -137,7 +137,8 @@ impl Leading {
             tracing::warn!(
                 lag_ms = own.lag_ms,
                 successor,
-                "the state of this leader does not keep up, so it hands the leadership over"
+                "the state machine of this leader does not keep up with the log, so the node \
+                 transfers leadership"
             );
             self.hand_over_at = now.plus_ms(HAND_OVER_AGAIN_MS);
             cx.replica.hand_over_for_state(cx.now, successor);
@@ -197,7 +198,7 @@ impl Session {
         }
         let mut rest = request.batches.as_deref().unwrap_or_default();
         if !rest.is_empty() && !cx.disk_has_room() {
-            return Err("the disk of the leader is behind".to_owned());
+            return Err("the leader's disk is not keeping up with appends".to_owned());
         }
         while !rest.is_empty() {
             let header = inspect_proposed(rest).map_err(|error| error.to_string())?;
@@ -224,7 +225,7 @@ impl Session {
                         }),
                     }
                 }
-                Err(error) => return Err(format!("the leader says: {error}")),
+                Err(error) => return Err(format!("the leader reports: {error}")),
             }
             self.handled = number;
         }

@@ -56,8 +56,8 @@ impl LagMonitor {
             self.warned_at = now;
             tracing::warn!(
                 offset = %applied,
-                "a method of the state or a read does not return. Find it in a stack trace of the \
-                 thread `apply`, and restart this node"
+                "a state machine method or a read callback does not return. Find it in a stack \
+                 trace of the thread `apply`, and restart this node"
             );
         }
     }

@@ -28,7 +28,7 @@ const TICK_MS: u64 = 100;
 /// Minimum interval between snapshots that are taken to replace a damaged or failed snapshot, or to
 /// free disk space.
 const SAVE_EVERY_MS: u64 = 1_000;
-const STATE_IS_BEHIND: &str = "the state of this node is behind";
+const STATE_IS_BEHIND: &str = "the state machine of this node is behind the committed log";
 
 #[derive(Default)]
 pub(super) struct Parts {
@@ -445,11 +445,13 @@ impl Parts {
         let cause = match &self.uplink.last_error {
             _ if let Some(fault) = &of_disk => fault,
             _ if self.status.published.leader.is_none() && cx.raft().awaits_existing_quorum() => {
-                "this node is new, and waits for a quorum that exists. Start the voters with its \
-                 log, or recover one. For a new quorum, stop all nodes before you empty them"
+                "this node has a new data directory, and is waiting for an existing quorum. Start \
+                 the voters that have the quorum's log, or recover one of them. To bootstrap a \
+                 new quorum, stop all nodes before you empty their directories"
             }
             _ if self.status.published.leader.is_none() => {
-                "this node knows no leader. A majority must run and accept it"
+                "this node knows no leader. A majority of the voters must be running and accept \
+                 this node"
             }
             _ if cx.replica.logged_machine().is_none() => {
                 "the leader has not sent this node the log of a state machine"
@@ -457,7 +459,7 @@ impl Parts {
             Some(last_error) => last_error,
             None if self.feed.next.offset < self.feed.committed => STATE_IS_BEHIND,
             None if self.view.leads && !cx.raft().leads_for_sure(now) => NO_MAJORITY,
-            None => "the leader, its state or a majority is too slow",
+            None => "the leader, its state machine or a majority of the voters is too slow",
         };
         let unavailable = |cause: &str| Error::Unavailable(cause.to_owned());
         let unsent = Error::NotCommitted(format!("its timeout has passed, and {cause}"));

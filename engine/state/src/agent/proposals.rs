@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// Batches are never split, so the actual number can be higher.
 pub(super) const STEP_BYTES: usize = 1024 * 1024;
 const QUOTA: &str = "the log of the leader has reached log.max.bytes. Raise it on all voters, \
-                     unless the next snapshot makes room";
+                     unless the next snapshot frees enough space";
 
 pub(super) struct Open {
     pub batch: Vec<u8>,
@@ -245,7 +245,7 @@ impl Proposals {
     /// Fails the sent proposals that may be contained in a newly loaded snapshot, with
     /// `Error::Unknown`. `epoch` is the snapshot's last epoch.
     pub(super) fn on_snapshot(&mut self, epoch: Epoch) {
-        let text = "this node has loaded a snapshot, which may hold the proposal";
+        let text = "this node has loaded a snapshot, which may or may not include the proposal";
         if epoch >= self.epoch {
             self.end(|_, is_sent, _| is_sent.then(|| Error::Unknown(text.to_owned())));
         }

@@ -75,9 +75,11 @@ impl Requests {
                     Bytes::copy_from_slice(&request.request.unwrap_or_default()),
                 );
             }
-            Ok(()) => cx
-                .out
-                .redirect(to, ApiKey::AskState, "the leader's state is behind"),
+            Ok(()) => cx.out.redirect(
+                to,
+                ApiKey::AskState,
+                "the leader's state machine is behind the committed log",
+            ),
             Err(text) => cx.out.redirect(to, ApiKey::AskState, text),
         }
     }

@@ -15,7 +15,7 @@ pub(super) const REFUSED: ErrorCode = ErrorCode::INVALID_REQUEST;
 const NOT_YET: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 
 pub(super) const UNKNOWN_TASK: &str =
-    "the leader does not know this call. Upgrade its quorate-engine";
+    "the leader does not support this call. Upgrade its quorate-engine";
 
 type Failure = (ErrorCode, String);
 
@@ -47,7 +47,7 @@ pub(super) fn serve(
 }
 
 fn appended(is_appended: bool) -> Result<(), Failure> {
-    let text = "the leader takes no records. Its disk may be full";
+    let text = "the leader is not accepting records. Its disk may be full";
     is_appended
         .then_some(())
         .ok_or_else(|| (NOT_YET, text.to_owned()))

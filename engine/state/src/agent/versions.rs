@@ -117,7 +117,7 @@ impl Versions {
             None => Ok(()),
             Some(voter) => Err(format!(
                 "the quorum uses version {active} of {:?}, and voter {} still writes it. This \
-                 program has OLDEST_VERSION = {oldest}. Start the older program, and call \
+                 binary has OLDEST_VERSION = {oldest}. Start the older binary, and call \
                  raise_version({oldest}) before this upgrade",
                 spec.name, voter.node_id
             )),

@@ -76,7 +76,9 @@ impl Alarm {
             self.has_disputed_file = self.send(Task::Keep(info.path(replica.log_dir())));
         }
         if matches!(&self.thread, Some((_, removals)) if removals.try_recv().is_ok()) {
-            tracing::info!("{ALARM_FILE} was removed, so the alarm of differing states ends");
+            tracing::info!(
+                "{ALARM_FILE} was removed, so the alarm about differing states is cleared"
+            );
             agent.dismiss_alarm();
             self.is_raised = false;
         }

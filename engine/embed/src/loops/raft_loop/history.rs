@@ -25,7 +25,7 @@ impl RaftLoop {
             tracing::info!("this log has {}", history_name(write.content.history));
         }
         if let Some(version) = write.log_version {
-            tracing::info!("storing log version {version}, which older releases refuse");
+            tracing::info!("storing log version {version}, which older releases cannot open");
         }
         writer.write(write);
     }

@@ -124,7 +124,7 @@ impl RaftLoop {
             }
         }
         for (id, endpoint) in raft.unreached_addresses() {
-            let text = "the node advertises this controller address, but is not reached there, so \
+            let text = "the node advertises this peer address, but cannot be reached there, so \
                         the address is not used. Correct its advertised.listeners";
             let problem = Problem::new(ProblemKind::Unreachable, id, endpoint, text);
             problems.report(now.instant, problem);
@@ -153,7 +153,8 @@ impl RaftLoop {
         }
         for key in locked {
             let text = "the node is locked, so it cannot lead. It lacks users.txt, acls.txt or \
-                        authorizer.class.name. Its log and its /readyz?verbose say which";
+                        authorizer.class.name. See its log output or /readyz?verbose to find out \
+                        which";
             let address = raft.endpoint_of(key).map(|endpoint| endpoint.to_string());
             let problem = Problem::new(kind, key.id, address.unwrap_or_default(), text);
             problems.report(now.instant, problem);
@@ -197,8 +198,8 @@ impl RaftLoop {
                 OTHER_CLUSTER
             }
             ErrorCode::INVALID_REQUEST => {
-                "it has another log. Compare quorum.topic.name and quorum.topic.id in the \
-                 configurations of both nodes"
+                "it uses a different topic for its log. Compare quorum.topic.name and \
+                 quorum.topic.id in the configurations of both nodes"
             }
             _ => return,
         };

@@ -155,8 +155,8 @@ impl RaftLoop {
             LogCommand::Replace { at, .. } => {
                 tracing::warn!(
                     log_start = %at.offset,
-                    "replacing the log by the snapshot of the leader, which has removed records \
-                     that this node lacks"
+                    "replacing the log with the leader's snapshot, because the leader has already \
+                     removed records that this node lacks"
                 );
             }
             LogCommand::Prove(_) | LogCommand::Close(_) => {}

@@ -168,8 +168,9 @@ impl<T> Coordinator<T> {
         if appended == Err(ErrorCode::POLICY_VIOLATION) && self.warnings.admit(now).is_some() {
             tracing::warn!(
                 ?group,
-                "cannot commit the offset of a consumer group: the records of groups have reached \
-                 their bound in the log. Raise log.max.bytes, or let the log be compacted"
+                "cannot commit the offset of a consumer group: the records of consumer groups \
+                 have reached their size limit in the log. Raise log.max.bytes, or let the log be \
+                 compacted"
             );
         }
         appended
