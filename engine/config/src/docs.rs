@@ -1,20 +1,43 @@
 //! Generates docs/configuration.md from the key definitions. A test checks that the file matches
 //! [`markdown`].
 
-use super::keys::{self, Absent, Key};
+use super::keys::{Absent, Key};
+use super::tiers::TIERS;
 use std::fmt::Write as _;
 
 const HEAD: &str = "\
 # Configuration
 
-This page lists all configuration keys of a node, and the ways to set them.
+A node needs no configuration file. The flags of `quorate start` give it an id, a data directory and
+its addresses, and all other settings have defaults:
 
-`quorate start` takes a key from `--set KEY=VALUE`, else from an environment variable, else from the
-file of `--config`. The variable `QUORATE_LOG_MAX_BYTES` sets `log.max.bytes`, and `QUORATE_CORES`
-sets `quorate.cores`. In a variable's name, `__` stands for `_` and `___` for `-`. Other users of
-the machine can read a command line, so keep passwords out of `--set`.
+    quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
 
-| flag of `quorate start` | its variable | the keys that it stands for |
+This page explains how to change a setting, and then lists the settings in three tiers:
+
+- [Usual settings](#usual-settings) cover addresses, limits and failover.
+- [Security settings](#security-settings) enable TLS, authentication and ACLs.
+- [Expert settings](#expert-settings) are for tuning, and rarely need to change.
+
+A key that also exists in Kafka has the same meaning as there, unless its row says otherwise.
+
+## Changing a setting
+
+A node reads its settings at startup, so restart the node after a change. `quorate start` looks for
+each key in three places, and uses the first value that it finds:
+
+1. The command line, as in `--set log.max.bytes=1073741824`. Other users of the machine can read a
+   command line, so do not pass passwords this way.
+2. The environment, as in `QUORATE_LOG_MAX_BYTES=1073741824`.
+3. The file given with `--config`, with lines such as `log.max.bytes=1073741824`.
+
+To get the name of a variable, write the key in upper case, replace its dots with underscores, and
+add the prefix `QUORATE_`. The prefix is not doubled, so `QUORATE_CORES` sets `quorate.cores`. If a
+key contains `_` or `-`, write `__` or `___` respectively.
+
+The most common keys have their own flags and variables:
+
+| flag of `quorate start` | variable | what it sets |
 |---|---|---|
 | `--id` | `QUORATE_ID` | `node.id` |
 | `--dir` | `QUORATE_DIR` | `metadata.log.dir` |
@@ -22,25 +45,36 @@ the machine can read a command line, so keep passwords out of `--set`.
 | `--join` | `QUORATE_JOIN` | `controller.quorum.bootstrap.servers` |
 | `--listen` | `QUORATE_LISTEN` | the listener `CLIENT` in `listeners` |
 | `--listen-peers` | `QUORATE_LISTEN_PEERS` | the listener `CONTROLLER` in `listeners` |
-| `--config` | `QUORATE_CONFIG` | |
+| `--config` | `QUORATE_CONFIG` | the path of the configuration file |
 
-The command needs no `process.roles` and no `controller.listener.names`. It refuses a flag whose key
-has another value elsewhere, and a variable that resembles a key but is none. Other `QUORATE_*`
-variables get a warning.
+A node refuses to start if a key is unknown, a value is invalid, or one of these flags contradicts a
+value from another place. It also refuses a variable that looks like a misspelled key. Other unknown
+`QUORATE_*` variables only cause a warning.
 
-`quorate server --config FILE` reads only the file, in Java's `.properties` format. It may be in
-UTF-8, in Latin-1, or in UTF-16 with a byte-order mark. Keys that Kafka has too keep Kafka's
-meaning, unless their row says otherwise. All other keys are Quorate's own.
+## The configuration file
 
-A node refuses to start with an unknown key or an invalid value. One message lists the faults of
-the file with their lines. For a file from Kafka, it lists the keys to remove, such as
-`num.network.threads`.
+The file has Java's `.properties` format. It may be encoded in UTF-8, in Latin-1, or in UTF-16 with
+a byte-order mark.
 
-- An empty value counts as absent. Quotes and a `#` after a value are part of the value.
-- A path may begin with `~/` for `$HOME`.
-- A relative path begins in the working directory, as in Kafka. The node warns of it.
+- A key with an empty value counts as not set.
+- Quotes, and a `#` after a value, are part of the value.
+- A path may begin with `~/`, which stands for `$HOME`.
+- A relative path is resolved against the working directory, as in Kafka, and causes a warning.
+- Some keys also have an older name from the drafts of KIP-595. A file may use both names if their
+  values are equal.
 
-The smallest file for node 1 of three:
+The node reports all errors in the file at once, with their line numbers. If the file comes from
+Kafka, the message lists the keys to remove, such as `num.network.threads`.
+";
+
+const TABLE_HEAD: &str = "| key | default | allowed | meaning |\n|---|---|---|---|\n";
+
+const TAIL: &str = "
+## Settings for `quorate server`
+
+[Existing installations](existing-installations.md) may run `quorate server --config FILE`, which
+reads only the file. Unlike `quorate start`, that command also requires `process.roles` and
+`controller.listener.names`. This is a minimal file for node 1 of three:
 
     node.id=1
     process.roles=controller
@@ -48,22 +82,20 @@ The smallest file for node 1 of three:
     listeners=CLIENT://:9092,CONTROLLER://:9093
     controller.listener.names=CONTROLLER
     log.dirs=/var/lib/quorate
-
-The older names come from the drafts of KIP-595. A file may use both names of a key if the
-values are equal.
-
-| key | default | allowed | meaning |
-|---|---|---|---|
 ";
 
 /// Returns the configuration reference as a Markdown page.
 #[must_use]
 pub fn markdown() -> String {
     let mut page = HEAD.to_owned();
-    for key in keys::ALL {
-        write_row(key, &mut page);
+    for tier in TIERS {
+        let (title, introduction) = (tier.title, tier.introduction);
+        page += &format!("\n## {title}\n\n{introduction}\n\n{TABLE_HEAD}");
+        for key in tier.keys {
+            write_row(key, &mut page);
+        }
     }
-    page
+    page + TAIL
 }
 
 fn write_row(key: &Key, page: &mut String) {
@@ -89,6 +121,7 @@ fn write_row(key: &Key, page: &mut String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::keys;
     use std::path::Path;
 
     /// Checks that docs/configuration.md is current. Regenerate it with

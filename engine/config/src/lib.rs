@@ -23,6 +23,7 @@ mod released;
 mod security;
 #[doc(hidden)]
 pub mod sources;
+mod tiers;
 mod unknown;
 pub mod uuid;
 mod values;
