@@ -7,6 +7,7 @@
 //! code (see [`CliError::exit_code`]) and prints exactly one line that starts with `quorate: ` to
 //! standard error.
 
+mod advice;
 mod append;
 mod args;
 mod checkpoint;
@@ -26,6 +27,7 @@ mod recover;
 mod security;
 mod snapshot;
 mod start;
+mod suggest;
 mod tail;
 mod transfer;
 mod voters;
@@ -33,8 +35,8 @@ mod voters;
 pub use error::{CliError, RecoverError};
 
 use args::{Cli, Command, LogCommand, LogLevel, QuorumCommand, SecurityCommand, SnapshotCommand};
-use clap::Parser;
 use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser};
 use error::Failure;
 use quorate_dev::VoterLogging;
 use quorate_host::signals;
@@ -136,7 +138,11 @@ fn explain(error: &clap::Error) -> ExitCode {
             ExitCode::FAILURE
         }
         _ => {
-            print_error(&one_line(&error.to_string()));
+            let arguments = std::env::args_os().skip(1);
+            let arguments =
+                Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned()));
+            let suggestion = suggest::message(&Cli::command(), error, &arguments);
+            print_error(&suggestion.unwrap_or_else(|| one_line(&error.to_string())));
             ExitCode::FAILURE
         }
     }
@@ -181,7 +187,6 @@ fn start_logging(cli: &Cli) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     fn fault(arguments: &[&str]) -> String {
         let arguments = std::iter::once(&"quorate").chain(arguments);

@@ -1,6 +1,7 @@
 //! The client setup shared by all commands that connect to a quorum.
 
 use super::CliError;
+use super::advice::join_errors;
 use super::args::Access;
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions, Search};
@@ -38,7 +39,7 @@ pub(super) fn run<T>(work: impl AsyncFnOnce(Search) -> Result<T, CliError>) -> R
             }
             CliError::NoAnswer {
                 seconds: after.as_secs_f64().round(),
-                answers: answers.join("; "),
+                answers: join_errors(&answers),
             }
         }
         error => error,
@@ -56,7 +57,7 @@ fn report_slow_searches(search: &Search) {
             let responses = search.answers();
             let so_far = match responses.is_empty() {
                 true => "no address has responded yet".to_owned(),
-                false => responses.join("; "),
+                false => join_errors(&responses),
             };
             logging::say(&format!("waiting for a leader of the quorum: {so_far}\n"));
         }

@@ -1,6 +1,7 @@
 //! `quorate group`: shows, resets and deletes consumer groups.
 
 use super::CliError;
+use super::advice::join_errors;
 use super::args::{GroupCommand, Target};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::error::Failure;
@@ -235,6 +236,6 @@ async fn delete(client: &mut Client, groups: &[String]) -> Result<(), Failure> {
     }
     match refusals.is_empty() {
         true => Ok(()),
-        false => Err(Failure::Refused(refusals.join("; "))),
+        false => Err(Failure::Refused(join_errors(&refusals))),
     }
 }

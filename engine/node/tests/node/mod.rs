@@ -15,6 +15,7 @@ mod failing_disk;
 mod file_modes;
 mod flush_method;
 mod harness;
+mod hints;
 mod identity;
 mod kafka_requests;
 mod key_commands;

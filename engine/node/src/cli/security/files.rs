@@ -2,6 +2,7 @@
 
 use super::nodes::{Nodes, nodes};
 use crate::cli::CliError;
+use crate::cli::advice::join_errors;
 use crate::cli::args::Bootstrap;
 use crate::cli::connect::security;
 use crate::cli::output::print_lines;
@@ -72,25 +73,25 @@ fn on_each_node(
     for &id in nodes.addresses.keys() {
         match nodes.locate(id).and_then(|address| change_one(id, address)) {
             Ok(line) => lines.push(line),
-            Err(error) => faults.push(format!("node {id} ({error})")),
+            Err(error) => faults.push(format!("node {id}: {error}")),
         }
     }
     let shared = nodes.shared_ids.iter();
     let advice = "use --file on both. A replaced disk stays listed for five minutes, or until \
                   `quorate quorum transfer`";
-    faults.extend(shared.map(|id| format!("a second node with id {id} ({advice})")));
+    faults.extend(shared.map(|id| format!("a second node with id {id}. {advice}")));
     let advice = "the leader refuses it. Stop it, and use --file there. It stays listed for 30 s";
     faults.extend(
         nodes
             .refused
             .iter()
-            .map(|one| format!("node {} at {} ({advice})", one.node_id, one.address)),
+            .map(|one| format!("node {} at {}: {advice}", one.node_id, one.address)),
     );
     let unlisted = nodes.unlisted;
     faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
     print_lines(&lines)?;
     if !faults.is_empty() {
-        let nodes = faults.join(", ");
+        let nodes = join_errors(&faults);
         return Err(CliError::NotOnAllNodes { nodes });
     }
     Ok(())

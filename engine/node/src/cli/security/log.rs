@@ -2,6 +2,7 @@
 
 use super::nodes::{ask_any, nodes};
 use crate::cli::CliError;
+use crate::cli::advice::join_errors;
 use crate::cli::args::{Addresses, Bootstrap};
 use crate::cli::connect::{connect, options, run as run_on_quorum, security};
 use crate::cli::output::print_lines;
@@ -85,9 +86,9 @@ fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     }
     match checksums.into_keys().next().filter(|_| faults.is_empty()) {
         Some(checksum) => Ok(checksum),
-        None => {
-            Err(SecurityError::new(format!("nothing was switched: {}", faults.join("; "))).into())
-        }
+        None => Err(
+            SecurityError::new(format!("nothing was switched: {}", join_errors(&faults))).into(),
+        ),
     }
 }
 

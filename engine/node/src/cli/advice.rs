@@ -1,0 +1,61 @@
+//! Combines the errors of several addresses, nodes or groups without repeating their advice.
+
+/// Joins error messages into one line.
+///
+/// The first sentence of a message says what failed, and is always kept. Further sentences give
+/// advice, and are kept only in the last message that has them.
+pub(super) fn join_errors(messages: &[String]) -> String {
+    let mut advice = Vec::new();
+    let mut parts = Vec::new();
+    for message in messages.iter().rev() {
+        let mut kept = sentences(message);
+        for sentence in kept.split_off(1) {
+            if !advice.contains(&sentence) {
+                advice.push(sentence);
+                kept.push(sentence);
+            }
+        }
+        parts.push(kept.join(". "));
+    }
+    parts.reverse();
+    parts.join("; ")
+}
+
+/// Splits `message` into one or more sentences. A period within a quoted name ends no sentence.
+fn sentences(message: &str) -> Vec<&str> {
+    let mut found = Vec::new();
+    let (mut start, mut is_quoted) = (0, false);
+    for (at, letter) in message.char_indices() {
+        if letter == '"' && !message[..at].ends_with('\\') {
+            is_quoted = !is_quoted;
+        } else if !is_quoted && message[at..].starts_with(". ") {
+            found.push(&message[start..at]);
+            start = at + 2;
+        }
+    }
+    found.push(&message[start..]);
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_advice_follows_the_last_error_that_it_applies_to() {
+        let errors = ["a failed. Retry", "b failed. Wait. Retry", "c is down"];
+        assert_eq!(
+            join_errors(&errors.map(str::to_owned)),
+            "a failed; b failed. Wait. Retry; c is down"
+        );
+    }
+
+    #[test]
+    fn a_quoted_name_with_a_period_stays_whole() {
+        let errors = ["no \"a. x\". Retry", "no \"b. x\". Retry"];
+        assert_eq!(
+            join_errors(&errors.map(str::to_owned)),
+            "no \"a. x\"; no \"b. x\". Retry"
+        );
+    }
+}
