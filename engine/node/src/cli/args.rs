@@ -30,16 +30,19 @@ use std::path::PathBuf;
     name = "quorate",
     version = quorate_observe::version::VERSION,
     after_help = "\
-Start here:
-  quorate dev                                        run three voters on this machine
+Run one node of a quorum (see `quorate start --help`):
+  quorate start --id 1 --dir /data --voters 1@a:9093,2@b:9093,3@c:9093 --listen a:9092
+
+Or try Quorate on this machine:
+  quorate dev                      run three voters, then continue in another terminal
   quorate put color blue
   quorate get color
   echo hello | quorate append
   quorate tail
-  quorate start --help                               run one node of a real quorum
+  quorate quorum describe          show the status of the quorum
 
-Commands find a quorum at --bootstrap-server, else at QUORATE_BOOTSTRAP_SERVER, else at the voters
-of `quorate dev`. Kafka producers (acks=all), consumers and consumer groups can connect, too."
+Commands connect to the addresses in --bootstrap-server or QUORATE_BOOTSTRAP_SERVER, and by default
+to `quorate dev`. Kafka producers (acks=all), consumers and consumer groups can connect, too."
 )]
 pub(super) struct Cli {
     /// The command.
@@ -90,21 +93,14 @@ impl LogLevel {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Run several voters on this machine, one process each. The first run creates them
-    Dev(DevArgs),
-    /// Run one node of a quorum. The same command serves its first start and all later ones
+    /// Run one node of a quorum. Use the same command for the first start and for restarts
     Start(StartCommand),
-    /// Prepare the data directory of a new node for `quorate server`
-    Format(FormatArgs),
-    /// Print a random id for a new cluster
-    #[command(after_help = "Example:\n  quorate random-uuid")]
-    RandomUuid,
-    /// Run one node from a configuration file, on a formatted directory
-    Server(ServerArgs),
-    /// Show a quorum, move its leadership, or change its voters
+    /// Run a local quorum for development, with one process for each voter
+    Dev(DevArgs),
+    /// Show the status of a quorum, transfer its leadership, or change its voters
     #[command(subcommand)]
     Quorum(QuorumCommand),
-    /// Make one surviving node the only voter, after a quorum has lost its majority for good
+    /// Make a surviving node the only voter, after the permanent loss of a majority
     Recover(RecoverArgs),
     #[command(flatten)]
     Key(KeyCommand),
@@ -112,12 +108,12 @@ pub(super) enum Command {
     Append(AppendArgs),
     /// Print committed records
     Tail(TailArgs),
-    /// Write all committed records into one file in the format of Kafka's snapshots
+    /// Export all committed records to a file in Kafka's snapshot format
     Checkpoint(CheckpointArgs),
-    /// Back up a running quorum, or look at a backup
+    /// Back up a running quorum, or inspect a backup
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Show or check the log files of a stopped node
+    /// Dump or verify the log files of a stopped node
     #[command(subcommand)]
     Log(LogCommand),
     /// Show, reset or delete consumer groups
@@ -126,14 +122,21 @@ pub(super) enum Command {
     /// Add, remove or list the users that can log in
     #[command(subcommand)]
     User(UserCommand),
-    /// Add, remove or list the access rules
+    /// Add, remove or list ACLs, which grant or deny permissions to users
     #[command(subcommand)]
     Acl(AclCommand),
-    /// Move users and access rules into the log, or copy the files of another node
+    /// Move users and ACLs from files into the log, or copy those files from another node
     #[command(subcommand)]
     Security(SecurityCommand),
-    /// Make certificates for nodes and clients, signed by an authority of your own
+    /// Create a private CA, and TLS certificates for nodes and clients
     Certs(CertsArgs),
+    /// For existing installations: prepare a data directory for `quorate server`
+    Format(FormatArgs),
+    /// Print a random id, for use as a cluster id or directory id
+    #[command(after_help = "Example:\n  quorate random-uuid")]
+    RandomUuid,
+    /// For existing installations: run one node from a configuration file
+    Server(ServerArgs),
     /// Print a completion script for a shell
     #[command(after_help = "\
 Examples:
@@ -141,7 +144,7 @@ Examples:
   quorate completions zsh > ~/.zfunc/_quorate
   quorate completions fish > ~/.config/fish/completions/quorate.fish")]
     Completions {
-        /// The shell
+        /// Shell for which to generate the script
         #[arg(value_name = "SHELL")]
         shell: clap_complete::Shell,
     },
@@ -197,34 +200,37 @@ impl Command {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QuorumCommand {
-    /// Print leader, epoch, high watermark, and the lag of each voter and observer
+    /// Show the leader, the epoch, the high watermark, and the lag of each voter and observer
     Describe(DescribeArgs),
-    /// Move leadership to another voter without failed writes
+    /// Transfer leadership to another voter without failing any writes
     Transfer(TransferArgs),
-    /// Replace the voters by others, step by step, while the quorum runs
+    /// Change the voter set of a running quorum, one voter at a time
     Reassign(ReassignArgs),
-    /// Make a node that replicates the log a voter
+    /// Promote a running observer to a voter
     AddVoter(VoterArgs),
-    /// Make a voter an observer
+    /// Demote a voter to an observer
     RemoveVoter(VoterArgs),
-    /// Move the voters from the configuration files into the log, so that they can change
+    /// For existing installations: move static voters into the log, so that they can be changed
     #[command(after_help = "\
-All voters must run a release that supports it. Earlier releases can no longer start on these data
-directories, and there is no way back. Afterwards, replace controller.quorum.voters by
-controller.quorum.bootstrap.servers on each node, with its next restart.
+Static voters are defined by controller.quorum.voters in the configuration of `quorate server`. A
+quorum that was created by `quorate start` does not need this command.
+
+All voters must run a release that supports voter changes. The upgrade cannot be undone, and earlier
+releases can no longer open the data directories. At the next restart of each node, replace
+controller.quorum.voters with controller.quorum.bootstrap.servers.
 
 Example:
   quorate quorum upgrade --bootstrap-server 127.0.0.1:9092")]
     Upgrade(Bootstrap),
-    /// Show or change how much of the log is kept, and whether it serves conditions
+    /// Show or change the retention policy of the log, and enable conditional writes
     Policy(PolicyArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub(super) enum SnapshotCommand {
-    /// Save all committed records of a running quorum in one file
+    /// Back up all committed records of a running quorum to one file
     Save(SaveArgs),
-    /// Check a snapshot file and say what it holds
+    /// Verify a backup or snapshot file, and summarize its contents
     Inspect(InspectArgs),
 }
 
@@ -238,11 +244,14 @@ pub(super) enum LogCommand {
 
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
-Voter K listens on 127.0.0.1. Clients use port BASE+K-1, peers use BASE+99+K, and browsers find a
-status page on BASE+149+K. The data, server.properties and log.txt of voter K are in DIR/voter-K.
-Ctrl-C or SIGTERM stops all voters gracefully. Their data stays for the next start. A killed voter
-stays down until --only starts it again. DIR may be on any file system. A warning names file systems
-that may lose records, such as tmpfs.
+The first run creates the quorum in DIR, and later runs reuse its data. Ctrl-C or SIGTERM stops all
+voters gracefully. A voter that is killed stays down until you restart it with --only.
+
+All voters listen on 127.0.0.1. By default, voter 1 uses port 9092 for clients, 9192 for peers and
+9242 for its status page. Each further voter adds 1 to these ports, and --base-port shifts them all.
+
+Voter K keeps its data, server.properties and log.txt in DIR/voter-K. Any file system is accepted,
+with a warning if it may lose records, as tmpfs does.
 
 Examples:
   quorate dev                      three voters, with a live table
@@ -261,7 +270,7 @@ pub(super) struct DevArgs {
     /// Client port of voter 1. Default: 9092, or the port in DIR
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
     pub base_port: Option<u16>,
-    /// Encrypt the listeners of a new quorum, and make certificates and a user
+    /// Create the quorum with TLS and authentication, including certificates and a user
     #[arg(long, conflicts_with_all = ["only", "add_voter", "remove_voter"])]
     pub secure: bool,
     /// Print one JSON line with the leader and all addresses instead of a table
@@ -273,24 +282,26 @@ pub(super) struct DevArgs {
     /// Add a voter to the running quorum in DIR
     #[arg(long, conflicts_with_all = ["voters", "base_port", "json", "only", "remove_voter"])]
     pub add_voter: bool,
-    /// Remove this voter from the running quorum in DIR. Its data stays
+    /// Remove this voter from the running quorum in DIR, and keep its data
     #[arg(long, value_name = "ID", conflicts_with_all = ["voters", "base_port", "json", "only"])]
     pub remove_voter: Option<NodeId>,
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Format only the directory of a new node. A voter with an empty directory has forgotten its votes and
-the records that it acknowledged. All nodes of a cluster need the same cluster id.
+For a new installation, use `quorate start`, which formats the directory itself.
 
-Begin a quorum with --standalone on one node, or with the same --initial-controllers on each of its
-voters. Format nodes that join later without these options. For fixed voters, set
-controller.quorum.voters in the configuration, and give neither option.
+Format only the directory of a new node, because a voter that returns with an empty directory has
+lost its votes and the records that it acknowledged. All nodes need the same cluster id.
+
+To bootstrap a quorum, pass --standalone on one node, or the same --initial-controllers on every
+voter. Omit both options for a node that joins later, and for static voters, which are listed in
+controller.quorum.voters.
 
 Examples:
   quorate format --config server.properties --standalone                   (the first node)
   quorate format --config server.properties --cluster-id from-quorum       (a node that joins)
-  quorate format --config server.properties --cluster-id ID                (each fixed voter)
+  quorate format --config server.properties --cluster-id ID                (each static voter)
   quorate format --config server.properties --standalone --from quorum.snapshot")]
 pub(super) struct FormatArgs {
     /// The node's configuration file
@@ -303,19 +314,19 @@ pub(super) struct FormatArgs {
     #[arg(long, short = 't', value_name = "ID")]
     #[arg(allow_hyphen_values = true, value_parser = cluster_id)]
     pub cluster_id: Option<String>,
-    /// Begin a quorum with this node as its only voter. Others can be added
+    /// Bootstrap a quorum with this node as its only voter. More voters can be added later
     #[arg(long, short = 's', conflicts_with = "initial_controllers")]
     pub standalone: bool,
-    /// Begin a quorum with these voters, each as ID@HOST:PORT:DIRECTORY_ID
+    /// Bootstrap a quorum with these voters, each given as ID@HOST:PORT:DIRECTORY_ID
     #[arg(long, short = 'I', value_name = "VOTER,..", value_parser = parse_first_voters)]
     pub initial_controllers: Option<VoterSet>,
     /// Format a node that joins a quorum. This is the default; Kafka's scripts pass the option
     #[arg(long, short = 'N', conflicts_with_all = ["standalone", "initial_controllers"])]
     pub no_initial_controllers: bool,
-    /// Begin the new quorum with the records of this backup (`quorate snapshot save`)
+    /// Restore this backup, made by `quorate snapshot save`, into the new quorum
     ///
-    /// Give it to each of the first voters. The quorum gets a new cluster id unless --cluster-id
-    /// names one.
+    /// Pass the same backup to every initial voter. The quorum gets a new cluster id unless you set
+    /// --cluster-id.
     #[arg(long, value_name = "FILE", conflicts_with = "no_initial_controllers")]
     pub from: Option<PathBuf>,
     #[command(flatten)]
@@ -323,7 +334,7 @@ pub(super) struct FormatArgs {
     /// Succeed if the directory is already formatted for this node and this cluster
     #[arg(long, short = 'g')]
     pub ignore_formatted: bool,
-    /// Method that flushes the log. Default: the best one, measured in less than two seconds
+    /// Method for flushing the log. Default: the best one in a benchmark of under two seconds
     ///
     /// The node stores the method beside the log and uses it while log.flush.method is auto. A
     /// formatted directory keeps its method as long as it is on the same device.
@@ -333,8 +344,10 @@ pub(super) struct FormatArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The file uses Kafka's keys (node.id, listeners, controller.quorum.voters, log.dirs, ...).
-docs/configuration.md lists all keys. Run `quorate format` before the first start.
+For a new installation, use `quorate start`, which needs no file and no separate format step.
+
+Run `quorate format` before the first start. The configuration file uses Kafka's keys, such as
+node.id, listeners and log.dirs. docs/configuration.md lists the usual, security and expert keys.
 
 Example:
   quorate server --config server.properties")]
@@ -370,8 +383,8 @@ fn cluster_id(text: &str) -> Result<String, &'static str> {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The log end is exclusive. Lag is in records. With --json, timestamps are in ms since 1970, and -1
-means unknown.
+The log end is the offset after a node's last record, and lag is counted in records. With --json,
+timestamps are in milliseconds since the Unix epoch, and -1 means unknown.
 
 Examples:
   quorate quorum describe --bootstrap-server 127.0.0.1:9092,127.0.0.1:9093
@@ -386,10 +399,12 @@ pub(super) struct DescribeArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The leader holds new appends until the other voter has flushed the whole log, then resigns in its
-favour. This takes some milliseconds. If it takes longer than controller.quorum.election.timeout.ms,
-the leader stays. quorum.leader.priorities may move leadership back later. The order goes to the
-leader's controller listener, also with --bootstrap-server.
+The leader delays new appends until the target voter has flushed the whole log, and then resigns in
+favour of that voter. This normally takes milliseconds. If it takes longer than
+controller.quorum.election.timeout.ms, the transfer is abandoned. If quorum.leader.priorities is
+set, leadership may move back later.
+
+The command must be able to reach the leader's peer address, even with --bootstrap-server.
 
 Example:
   quorate quorum transfer --bootstrap-controller 127.0.0.1:9192 --to 2")]
@@ -404,9 +419,11 @@ pub(super) struct TransferArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("action").required(true).args(["voters", "cancel", "describe"]))]
 #[command(after_help = "\
-The leader adds each new voter when it has all records, and removes the others, one at a time. A new
-voter must run first and replicate the log. A second --voters replaces the target. --cancel leads
-back to the voters before; a second --cancel stops where things stand.
+Start each new node first, so that it replicates the log as an observer. The leader promotes each
+new voter once it has caught up, and removes the voters that are not listed, one at a time.
+
+During a reassignment, another --voters replaces the target, and --cancel returns to the previous
+voter set. A second --cancel stops that rollback and keeps the current voters.
 
 Examples:
   quorate quorum reassign --bootstrap-server 127.0.0.1:9092 --voters 1,4,5 --wait
@@ -415,24 +432,24 @@ Examples:
 pub(super) struct ReassignArgs {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
-    /// Ids of all voters at the end
+    /// Ids of all voters in the target voter set
     #[arg(long, value_name = "ID,..", value_delimiter = ',',
         value_parser = node_id)]
     pub voters: Option<Vec<NodeId>>,
-    /// Go back to the voters before the reassignment
+    /// Cancel the reassignment, and return to the previous voter set
     #[arg(long)]
     pub cancel: bool,
-    /// Show the voters, the target and what it waits for
+    /// Show the current voters, the target voters, and what the reassignment is waiting for
     #[arg(long)]
     pub describe: bool,
-    /// Print each step until the target is reached. Fails if it is cancelled or replaced
+    /// Print each step until the reassignment completes. Fails if it is cancelled or replaced
     #[arg(long)]
     pub wait: bool,
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A quorum whose voters stand in controller.quorum.voters needs `quorate quorum upgrade` first.
+If an existing installation has static voters, run `quorate quorum upgrade` first.
 
 Examples:
   quorate quorum add-voter --bootstrap-server 127.0.0.1:9092 --id 4
@@ -453,13 +470,15 @@ fn setting(text: &str) -> Result<(String, String), &'static str> {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-cleanup.policy=keep keeps all records. This is the default. With compact, the log keeps the latest
-record of each key, and a record without a value deletes its key. With delete, old records go by
-retention.bytes and retention.ms. A quorum whose voters stand in controller.quorum.voters needs
-`quorate quorum upgrade` first.
+The setting cleanup.policy selects which records the log retains. With keep, the default, it retains
+all records. With compact, it retains the latest record of each key, and a record without a value
+deletes its key. With delete, old records expire according to retention.bytes and retention.ms.
 
-conditions=on serves conditional writes and reads by key. All voters must run for the first switch,
-and release 0.2.0 cannot start on their data afterwards. It excludes cleanup.policy=delete.
+The setting conditions=on enables conditional writes and reads by key, and cannot be combined with
+cleanup.policy=delete. All voters must be running when it is first enabled, and release 0.2.0 cannot
+open their data afterwards.
+
+If an existing installation has static voters, run `quorate quorum upgrade` first.
 
 Examples:
   quorate quorum policy --bootstrap-server 127.0.0.1:9092
@@ -474,11 +493,12 @@ pub(super) struct PolicyArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command prints a line as soon as its record is committed, which means that a majority of the
-voters has flushed it. From a pipe or a file, it sends several lines at a time. If the leader fails
-meanwhile, each line is still appended once and in order.
+The command prints the offset of each record as soon as it is committed, which means that a majority
+of the voters has flushed it. Input from a pipe or a file is sent several lines at a time. Even if
+the leader fails, each line is appended exactly once and in order.
 
-A record has all bytes of its line except the line feed. Convert text from Windows with dos2unix.
+A record contains every byte of its line except the line feed, so convert Windows line endings with
+dos2unix first.
 
 Examples:
   echo hello | quorate append --bootstrap-server 127.0.0.1:9092
@@ -496,7 +516,8 @@ pub(super) struct AppendArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Control records, such as the first one of each epoch, have offsets but are not printed.
+The printed offsets can have gaps, because control records, such as the first record of each epoch,
+are not printed.
 
 Examples:
   quorate tail --bootstrap-server 127.0.0.1:9092
@@ -520,9 +541,9 @@ pub(super) struct TailArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The file is called <end>-<epoch>.checkpoint, after the end offset and the epoch of the last record.
-Kafka's tools and `quorate log dump` can read it. Its records have new offsets, from 0 on. To back
-up a quorum, use `quorate snapshot save`.
+The file is named <end>-<epoch>.checkpoint, after the end offset and the epoch of the last record.
+Kafka's tools and `quorate log dump` can read it. The records are renumbered from offset 0, so use
+`quorate snapshot save` for backups instead.
 
 Example:
   quorate checkpoint --bootstrap-server 127.0.0.1:9092 --to /backup")]
@@ -536,15 +557,16 @@ pub(super) struct CheckpointArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The file holds the records that are committed when the command reads their end, with their offsets,
-the cluster id and the voters. It gets its name when it is whole. The quorum goes on meanwhile.
-`quorate format --from FILE` begins a new quorum with it. --bootstrap-controller works only for
-the log of a state machine.
+The backup contains the committed records with their offsets, the cluster id and the voter set. The
+quorum keeps serving clients during the backup, and the file appears under its name only when it is
+complete. To restore it into a new quorum, use `quorate start --from FILE`.
+
+--bootstrap-controller works only if the log belongs to an embedded state machine.
 
 Example:
   quorate snapshot save --bootstrap-server 127.0.0.1:9092 quorum.snapshot")]
 pub(super) struct SaveArgs {
-    /// The file to write
+    /// Path of the backup file to write
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     #[command(flatten)]
@@ -556,13 +578,13 @@ pub(super) struct SaveArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command reads the whole file and checks all checksums. The file is one of `quorate snapshot
-save` or a .checkpoint file of a node, also of Kafka's.
+The command reads the whole file and verifies all checksums. It accepts a backup made by `quorate
+snapshot save`, or a .checkpoint file from a Quorate or Kafka node.
 
 Example:
   quorate snapshot inspect quorum.snapshot")]
 pub(super) struct InspectArgs {
-    /// The file
+    /// Backup or snapshot file to inspect
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Print one JSON object
@@ -595,9 +617,8 @@ pub(super) struct DumpArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The command checks all checksums, offsets and epochs, the indexes, and the small files beside the
-segments. It changes nothing. If it finds damage, it names the file and the position, and exits with
-code 1.
+The command verifies all checksums, offsets, epochs, indexes and metadata files, without changing
+anything. If it finds damage, it prints the file and the position, and exits with code 1.
 
 Example:
   quorate log verify quorate-data/voter-1/__cluster_metadata-0")]

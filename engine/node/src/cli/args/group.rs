@@ -8,7 +8,8 @@ use quorate_raft::Offset;
 pub(in super::super) enum GroupCommand {
     /// Print all consumer groups with their offset and lag
     #[command(after_help = "\
-The lag counts offsets, so it includes control records and compacted ones.
+The lag is a difference of offsets, so it includes control records and records that compaction has
+removed.
 
 Example:
   quorate group list --bootstrap-server 127.0.0.1:9092")]
@@ -33,7 +34,7 @@ Example:
         #[arg(long)]
         json: bool,
     },
-    /// Set the offset of a consumer group without members
+    /// Set the committed offset of a consumer group that has no active members
     #[command(after_help = "\
 Stop the consumers of the group first. A group that does not exist yet is created.
 
@@ -49,7 +50,7 @@ Example:
         #[command(flatten)]
         quorum: Quorum,
     },
-    /// Delete consumer groups without members, with their offsets
+    /// Delete consumer groups that have no active members, including their committed offsets
     #[command(after_help = "\
 Example:
   quorate group delete billing audit --bootstrap-server 127.0.0.1:9092")]
@@ -86,6 +87,6 @@ fn target(text: &str) -> Result<Target, &'static str> {
         ("earliest", _) => Ok(Target::Earliest),
         ("latest", _) => Ok(Target::Latest),
         (_, Ok(offset @ 0..)) => Ok(Target::At(Offset(offset))),
-        _ => Err("it is not earliest, latest or an offset"),
+        _ => Err("expected earliest, latest or an offset"),
     }
 }

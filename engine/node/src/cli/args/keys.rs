@@ -12,19 +12,20 @@ use std::os::unix::ffi::OsStringExt;
 pub(in crate::cli) enum KeyCommand {
     /// Set the value of a key, and print the offset of its record
     #[command(after_help = "\
-Exit code 4: a condition does not hold, and nothing was stored. 6: the result is not known.
+The exit code is 4 if a condition failed, in which case nothing was stored. It is 6 if the outcome
+is unknown, in which case you should read the key before you retry.
 
 Examples:
   quorate put color blue
   quorate put color green --if-offset 4
   quorate put logo < logo.png")]
     Put {
-        /// The key
+        /// Name of the key
         key: OsString,
-        /// Its value [default: all bytes of standard input]
+        /// Value to store [default: all bytes of standard input]
         #[arg(allow_negative_numbers = true)]
         value: Option<OsString>,
-        /// Only if the key has no value
+        /// Write only if the key does not exist
         #[arg(long, conflicts_with = "if_offset")]
         if_absent: bool,
         #[command(flatten)]
@@ -34,25 +35,27 @@ Examples:
     },
     /// Print the value of a key
     #[command(after_help = "\
-A file or a pipe gets exactly the bytes of the value. Exit code 5: the key is absent.
+If the output is a file or a pipe, the value is written without a trailing newline. The exit code is
+5 if the key does not exist.
 
 Examples:
   quorate get color
   quorate get color --json      with the offset for --if-offset")]
     Get {
-        /// The key
+        /// Name of the key
         key: OsString,
         #[command(flatten)]
         shared: KeyArgs,
     },
     /// Delete a key, and print the offset of its tombstone
     #[command(after_help = "\
-An absent key is no error. Exit code 4: a condition does not hold. 6: the result is not known.
+Deleting a key that does not exist succeeds. The exit code is 4 if a condition failed, and 6 if the
+outcome is unknown.
 
 Example:
   quorate delete color --if-offset 5")]
     Delete {
-        /// The key
+        /// Name of the key
         key: OsString,
         #[command(flatten)]
         conditions: Conditions,
@@ -61,26 +64,28 @@ Example:
     },
     /// Print the keys that begin with a prefix, with their offsets and values
     #[command(after_help = "\
-The leader filters the log. With --json, \"end\" is the offset for `quorate watch --from`.
+The leader scans the log and returns only the matching keys. To follow later changes, use --json and
+pass its `end` field to `quorate watch --from`.
 
 Example:
   quorate list workers/")]
     List {
-        /// The start of the keys [default: all keys]
+        /// Key prefix to match [default: all keys]
         prefix: Option<OsString>,
         #[command(flatten)]
         shared: KeyArgs,
     },
     /// Print each change of the keys that begin with a prefix
     #[command(after_help = "\
-Exit code 7: the log does not have all changes from that offset on. List the keys again.
+The exit code is 7 if the log does not contain all changes since the requested offset. In that case,
+run `quorate list` again, and watch from the end offset of that list.
 
 Example:
   quorate watch workers/ --from 4")]
     Watch {
-        /// The start of the keys [default: all keys]
+        /// Key prefix to match [default: all keys]
         prefix: Option<OsString>,
-        /// The first offset [default: the end of the log]
+        /// Offset from which to print changes [default: the end of the log]
         #[arg(long, value_name = "OFFSET", value_parser = offset)]
         from: Option<Offset>,
         #[command(flatten)]
@@ -111,14 +116,14 @@ pub(in crate::cli) struct KeyArgs {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Conditions {
-    /// Only if the newest record of the key is at this offset
+    /// Write only if the key was last changed at this offset
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
     if_offset: Option<Offset>,
-    /// Only if the newest record of another key is at this offset. May be given several times
+    /// Write only if another key was last changed at this offset. May be given several times
     #[arg(long, value_name = "OFFSET:KEY")]
     #[arg(value_parser = OsStringValueParser::new().try_map(other))]
     if_other: Vec<Condition>,
-    /// Only if the log has no record at or after this offset
+    /// Write only if the log has no record at or after this offset
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
     if_end: Option<Offset>,
 }
@@ -137,7 +142,7 @@ fn offset(text: &str) -> Result<Offset, &'static str> {
     let number = text.trim().parse().ok().filter(|number| *number >= 0);
     number
         .map(Offset)
-        .ok_or("an offset is a whole number from 0 on")
+        .ok_or("an offset is a whole number, 0 or greater")
 }
 
 fn other(argument: OsString) -> Result<Condition, &'static str> {

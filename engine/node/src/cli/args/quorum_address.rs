@@ -22,10 +22,10 @@ fn wrong_input(text: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidInput, text)
 }
 
-/// How to get in.
+/// The TLS and authentication settings of a command.
 #[derive(Debug, Default, Args)]
 pub(in crate::cli) struct Access {
-    /// File with the settings of a Kafka client, such as security.protocol
+    /// File with TLS and login settings, as Kafka client properties such as security.protocol
     #[arg(long, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
 }
@@ -34,12 +34,12 @@ pub(in crate::cli) struct Access {
 #[derive(Debug, Args)]
 #[group(skip)]
 pub(in crate::cli) struct Quorum {
-    /// Client listeners of any nodes, to find the leader [default: $QUORATE_BOOTSTRAP_SERVER, else
-    /// 127.0.0.1:9092 and the other voters of `quorate dev`]
+    /// Client addresses of one or more nodes, used to find the leader [default:
+    /// $QUORATE_BOOTSTRAP_SERVER, else 127.0.0.1:9092 and the other voters of `quorate dev`]
     #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
     pub bootstrap_server: Option<Addresses>,
-    /// Name of the log's topic [default: the one of the server; __cluster_metadata on a controller
-    /// listener]
+    /// Name of the log's topic [default: the name that the server reports, or __cluster_metadata
+    /// with a peer address]
     #[arg(
         long,
         value_name = "NAME",
@@ -72,7 +72,7 @@ impl Quorum {
 pub(in crate::cli) struct Bootstrap {
     #[command(flatten)]
     pub quorum: Quorum,
-    /// Controller listeners of any nodes, instead of client listeners
+    /// Peer addresses (controller listeners) of one or more nodes, instead of --bootstrap-server
     #[arg(long, value_name = "HOST:PORT,..", value_parser = addresses)]
     #[arg(conflicts_with = "bootstrap_server")]
     pub bootstrap_controller: Option<Addresses>,

@@ -7,37 +7,37 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-All nodes of the quorum must be stopped. Give the data directories of all nodes that survive: the
-command takes the one with the most records, and says whether committed records can be missing. If
-they can, it asks at a terminal before it writes. It keeps the old log beside the new one.
+Stop all nodes first, and pass the data directory of every surviving node. The command picks the
+directory with the most records, and reports whether committed records may be missing. If so, and if
+it runs in a terminal, it asks for confirmation. The old log is kept next to the new one.
 
-The directories of the others are not changed. Never start them again: empty them, and add their
-nodes.
+The other directories are not changed, but no node may ever start on their old data again. Empty
+those directories, and then add their nodes to the recovered quorum.
 
 Examples:
   quorate recover --dir /var/lib/quorate --config server.properties
   quorate recover --dir data --config data/commands.properties    # after `quorate start`
   quorate recover --dir /mnt/node-1 --dir /mnt/node-2 --plan")]
 pub(in crate::cli) struct RecoverArgs {
-    /// Data directory of a node (log.dirs). May be given several times
+    /// Data directory of a surviving node. May be given several times
     #[arg(long = "dir", value_name = "DIR", required = true)]
     #[arg(value_parser = PathBufValueParser::new().map(engine_directory))]
     pub dirs: Vec<PathBuf>,
-    /// Configuration file of the node that has the most records. Needed for fixed voters
-    /// (controller.quorum.voters), whose addresses the log does not name
+    /// Configuration file of the node that has the most records. Required for static voters
+    /// (controller.quorum.voters), whose addresses are not stored in the log
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Only show the plan, and what may be missing
+    /// Show the plan and whether records may be missing, without changing anything
     #[arg(long)]
     pub plan: bool,
     /// The same as --plan
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask at a terminal, even if committed records may be lost
+    /// Do not ask for confirmation, even if committed records may be lost
     #[arg(long, short)]
     pub yes: bool,
-    /// Do not check that the other voters have stopped. Use it only if another program, such as a
-    /// proxy, responds at the address of a lost voter
+    /// Skip the check that the other voters have stopped. Use this only if another process, such as
+    /// a proxy, responds at the address of a lost voter
     #[arg(long)]
     pub assume_stopped: bool,
     #[command(flatten)]
@@ -66,8 +66,8 @@ impl RecoverArgs {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Gap {
-    /// Offsets that stay unused between the restored or recovered records and the new ones
-    /// [default: a gap that follows the clock]
+    /// Number of offsets to skip after the restored or recovered records, so that no offset is
+    /// reused [default: derived from the current time]
     ///
     /// The gap must cover all offsets that the lost quorum and any earlier restore used after these
     /// records. All voters of a restore need the same value.

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
 pub(in super::super) enum UserCommand {
-    /// Add a user, or change a password. The password is one line of standard input
+    /// Add a user, or change a password. Reads the password as one line from standard input
     Add(UserArgs),
     /// Remove a user
     Remove(UserArgs),
-    /// Print all users with their mechanisms
+    /// Print all users with their SASL mechanisms
     #[command(after_help = "\
 Example:
   quorate user list --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
@@ -30,11 +30,11 @@ impl UserCommand {
 
 #[derive(Debug, Subcommand)]
 pub(in super::super) enum AclCommand {
-    /// Add access rules
+    /// Add ACLs
     Add(RuleArgs),
-    /// Remove access rules
+    /// Remove ACLs
     Remove(RuleArgs),
-    /// Print all access rules
+    /// Print all ACLs
     #[command(after_help = "\
 Example:
   quorate acl list --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
@@ -53,24 +53,25 @@ impl AclCommand {
 
 #[derive(Debug, Subcommand)]
 pub(in super::super) enum SecurityCommand {
-    /// Move the users and access rules from the files of the nodes into the log
+    /// Move the users and ACLs from the nodes' files into the log
     #[command(after_help = "\
-All voters must run, with release 0.4.0 or later and with the same files. Older releases cannot open
-the data directories afterwards.
+All voters must be running release 0.4.0 or later, and must have the same user and ACL files. Older
+releases cannot open the data directories afterwards.
 
 Example:
   quorate security switch --bootstrap-server 127.0.0.1:9092 --command-config admin.properties")]
     Switch(Bootstrap),
-    /// Copy the users and access rules of another node to this one, over TLS
+    /// Copy the user and ACL files from another node to this node, over TLS
     Copy(Box<CopyArgs>),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Run it on the node that lacks the files, for example after a new disk. The command connects as that
-node does. A running node loads the files by itself. Choose a node that has all changes: an older
-copy brings removed users back. Give it the file of `quorate server`, or the flags of
-`quorate start`.
+Run this command on the node that lacks the files, for example after replacing its disk. Pass that
+node's `quorate start` flags or its configuration file, because the command connects with the node's
+credentials. A running node loads the copied files automatically.
+
+Copy from a node that is up to date, because outdated files would bring back removed users.
 
 Examples:
   quorate security copy --config server.properties --from two.example:9093
@@ -78,7 +79,7 @@ Examples:
 pub(in super::super) struct CopyArgs {
     #[command(flatten)]
     pub node: StartArgs,
-    /// The controller listener of the node that has the files
+    /// Peer address of the node that has the files
     #[arg(long, value_name = "HOST:PORT", value_parser = addresses)]
     pub from: Addresses,
     /// Overwrite files that differ
@@ -94,7 +95,7 @@ pub(in super::super) struct CopyArgs {
 pub(in super::super) struct Place {
     #[command(flatten)]
     pub bootstrap: Bootstrap,
-    /// A file of users or rules, instead of a running quorum
+    /// Operate on this user or ACL file instead of a running quorum
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = ["bootstrap_server", "bootstrap_controller"])]
     pub file: Option<PathBuf>,
@@ -102,8 +103,9 @@ pub(in super::super) struct Place {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The change is done when it is committed. Before `quorate security switch`, the command changes the
-files of all nodes instead, and names those that it misses: repeat it when they run.
+The command returns once the change is committed to the log. If the quorum still keeps its users in
+files (see `quorate security switch`), the command updates the file on every node instead. It
+reports the nodes that it could not reach, so that you can repeat it when they are back.
 
 Examples:
   quorate user add alice --bootstrap-server 127.0.0.1:9092 --command-config admin.properties
@@ -124,25 +126,27 @@ pub(in super::super) struct RuleText(pub Vec<Rule>);
 fn rule(text: &str) -> Result<RuleText, String> {
     let rules = parse_rules(text).map_err(|error| error.to_string())?;
     match rules.is_empty() {
-        true => Err("it has no rule".to_owned()),
+        true => Err("the argument contains no ACL".to_owned()),
         false => Ok(RuleText(rules)),
     }
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A rule is allow or deny, then operations, a resource, an address or *, and a user. The resource is
-cluster, topic, or topic:NAME. The operations are Kafka's: READ, WRITE, DESCRIBE, ALTER,
-DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL. The change is done when it is
-committed. Before `quorate security switch`, the command changes the files of all nodes instead,
-and names those that it misses: repeat it when they run.
+An ACL has five parts: allow or deny, a list of operations, a resource, a client address or *, and a
+user. The resource is cluster, topic, or topic:NAME. The operations are Kafka's: READ, WRITE,
+DESCRIBE, ALTER, DELETE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and ALL.
+
+The command returns once the change is committed to the log. If the quorum still keeps its ACLs in
+files (see `quorate security switch`), the command updates the file on every node instead. It
+reports the nodes that it could not reach, so that you can repeat it when they are back.
 
 Examples:
   quorate acl add 'allow READ,WRITE topic * User:alice' --bootstrap-server 127.0.0.1:9092 \\
       --command-config admin.properties
   quorate acl remove 'allow WRITE topic * User:alice' --file acls.txt")]
 pub(in super::super) struct RuleArgs {
-    /// The rules, each in quotes
+    /// The ACLs, each as one quoted argument
     #[arg(value_name = "RULE", required = true, value_parser = rule)]
     pub rules: Vec<RuleText>,
     #[command(flatten)]
@@ -151,9 +155,9 @@ pub(in super::super) struct RuleArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The first call makes ca.pem, which all nodes and clients trust, and ca-key.pem, which signs
-certificates. Keep ca-key.pem on no node. Each other file has a certificate and its private key
-(ssl.keystore.location).
+The first run creates a CA. All nodes and clients need its certificate, ca.pem, as their trust
+store. Its private key, ca-key.pem, signs certificates and should not be stored on any node. Every
+other file contains one certificate with its private key, for use as ssl.keystore.location.
 
 Examples:
   quorate certs --dir certs --node one.example --node two.example --node three.example
@@ -162,13 +166,14 @@ pub(in super::super) struct CertsArgs {
     /// Directory for the files
     #[arg(long, value_name = "DIR", default_value = "certs")]
     pub dir: PathBuf,
-    /// Host name or address of a node. Further names of the same node follow after commas
+    /// Create a node certificate for this host name or IP address. Separate several names of one
+    /// node with commas
     #[arg(long, value_name = "HOST,..")]
     pub node: Vec<String>,
-    /// Name of a client
+    /// Create a client certificate with this name
     #[arg(long, value_name = "NAME")]
     pub client: Vec<String>,
-    /// Days for which the certificates count
+    /// Validity period of the certificates, in days
     #[arg(long, value_name = "DAYS", default_value_t = 825)]
     pub days: u64,
 }
