@@ -140,7 +140,11 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                         operation: acl.operation,
                         permission_type: acl.permission_type,
                     });
-                    lines.push(rule.ok_or_else(|| SecurityError::new("it has an unknown rule"))?);
+                    lines.push(rule.ok_or_else(|| {
+                        SecurityError::new(
+                            "the node returned an ACL that this release cannot parse",
+                        )
+                    })?);
                 }
             }
             let keys = lines.clone();
@@ -150,7 +154,9 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
                 iterations: Vec::new(),
             })
         }
-        _ => Err(SecurityError::new("it responds to something else")),
+        _ => Err(SecurityError::new(
+            "the response does not match the request",
+        )),
     }
 }
 
@@ -169,7 +175,7 @@ fn refusal(response: &ApiResponse) -> Option<SecurityError> {
             let mut results = response.filter_results.iter();
             results.find_map(|one| failure(one.error_code, &one.error_message))
         }
-        _ => Some("it responds to something else".to_owned()),
+        _ => Some("the response does not match the request".to_owned()),
     };
     first.map(SecurityError::new)
 }
@@ -205,7 +211,9 @@ pub fn check_node(
 ) -> Result<(), SecurityError> {
     let request = DescribeClusterRequest::default().into();
     let ApiResponse::DescribeCluster(found) = ask(address, &request, security)? else {
-        return Err(SecurityError::new("it responds to something else"));
+        return Err(SecurityError::new(
+            "the response does not match the request",
+        ));
     };
     let other = match failure(found.error_code, &found.error_message) {
         Some(failure) => return Err(SecurityError::new(failure)),
@@ -257,13 +265,17 @@ pub fn fetch_files(
     let ApiResponse::DescribeUserScramCredentials(mut response) =
         ask(address, &request.into(), security)?
     else {
-        return Err(SecurityError::new("it responds to something else"));
+        return Err(SecurityError::new(
+            "the response does not match the request",
+        ));
     };
     if let Some(failure) = failure(response.error_code, &response.error_message) {
         return Err(SecurityError::new(failure));
     }
     let files = response.files.pop().ok_or_else(|| {
-        SecurityError::new("its release gives no files. Choose another node, or copy them by hand")
+        SecurityError::new(
+            "the node's release cannot send its files. Choose another node, or copy them by hand",
+        )
     })?;
     Ok([files.users, files.rules].map(|file| file.as_deref().map(text_of)))
 }
@@ -293,7 +305,7 @@ pub fn change_node(
         thread::sleep(POLL_INTERVAL);
     }
     Err(SecurityError::new(
-        "it did not write the change. Its log says why",
+        "the node did not write the change. See its log output for the reason",
     ))
 }
 

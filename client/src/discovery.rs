@@ -243,7 +243,8 @@ impl Discovery {
                 && let Some(causes) = leader::ask_for_causes(&mut transport, &topic).await
             {
                 *message = Some(format!(
-                    "the server knows no leader. Check that a majority of the voters runs: {causes}"
+                    "the server knows no leader: {causes}. Check that a majority of the voters is \
+                     running"
                 ));
             }
             return Err(failure);

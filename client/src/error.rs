@@ -250,12 +250,12 @@ fn detail(error: &ErrorCode, message: &Option<String>) -> String {
         return ": the server has no such topic. Check the topic name (--topic)".to_owned();
     }
     if *error == ErrorCode::TOPIC_AUTHORIZATION_FAILED && message.is_none() {
-        return ": the user lacks the right. Check `quorate acl list`".to_owned();
+        return ": the user lacks the required permission. Check `quorate acl list`".to_owned();
     }
     if *error == ErrorCode::LEADER_NOT_AVAILABLE && message.is_none() {
         return ": the server knows no leader with this listener. Check that a majority of the \
-                voters runs. If the leader lacks the listener, \
-                `quorate quorum` needs --bootstrap-controller"
+                voters is running. If the leader lacks the listener, `quorate quorum` needs \
+                --bootstrap-controller"
             .to_owned();
     }
     message

@@ -14,7 +14,7 @@ pub enum KeyError {
     #[error("nothing was stored, because {0}")]
     ConditionFailed(FailedCondition),
     /// The write was sent, but its outcome is unknown. It may have committed or may still commit.
-    #[error("the write may be committed or not, so read the key before a retry: {0}")]
+    #[error("the write may or may not be committed, so read the key before a retry: {0}")]
     Unknown(Arc<ClientError>),
     /// The quorum refuses the call, or cannot be reached.
     #[error(transparent)]
@@ -22,8 +22,8 @@ pub enum KeyError {
     /// The log no longer has all changes since this offset, so the caller must list the keys again.
     #[error(
         "the log does not have all changes from offset {0} on: tombstones have expired, \
-         cleanup.policy=delete has removed keys, the offset is not of this log, or conditions=on \
-         has ended. List the keys again, and watch from the end of that list"
+         cleanup.policy=delete has removed keys, the offset belongs to another log, or conditions \
+         were turned off. List the keys again, and watch from the end of that list"
     )]
     ListAgain(Offset),
     /// An argument is invalid.

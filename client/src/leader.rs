@@ -252,7 +252,7 @@ pub(crate) fn check(
     // Metadata hides the id of the topic from such a user.
     let is_hidden = error == ErrorCode::UNKNOWN_TOPIC_ID;
     let hint =
-        || is_hidden.then(|| "a rule may deny DESCRIBE on the topic to this user".to_owned());
+        || is_hidden.then(|| "an ACL may deny DESCRIBE on the topic to this user".to_owned());
     Err(ClientError::Server {
         address: address.clone(),
         api,

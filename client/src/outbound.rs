@@ -45,8 +45,9 @@ pub enum UnsupportedVersion {
     NotKnownYet,
     /// The client and server have no version of this API in common.
     #[error(
-        "the server offers {api} in no version known here. Client listeners and controller \
-         listeners serve different requests: check the port. If it is right, upgrade the server"
+        "the server offers {api} in no version that this client supports. Client listeners and \
+         controller listeners serve different requests: check the port. If it is right, upgrade \
+         the server"
     )]
     Api {
         /// The API.
@@ -106,10 +107,12 @@ pub enum OutboundError {
 fn handshake_error(error: ErrorCode) -> String {
     let words = match error {
         ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
-            "the server does not offer the mechanism of this login. Check sasl.mechanism"
+            "the server does not offer the mechanism that this client uses for SASL. Check \
+             sasl.mechanism"
         }
         ErrorCode::ILLEGAL_SASL_STATE => {
-            "the server asks for no login. Check security.protocol, and the port"
+            "the server asks for no login, but this client uses SASL. Check security.protocol and \
+             the port"
         }
         ErrorCode::SASL_AUTHENTICATION_FAILED => {
             "the server refuses the login. Check user name and password"

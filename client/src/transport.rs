@@ -256,8 +256,8 @@ impl Transport {
     fn on_received(&mut self, result: io::Result<usize>) -> Result<(), ClientError> {
         match result {
             Ok(0) if !self.channel.is_open() => {
-                let words = "it ended the TLS handshake. Check that its listener is encrypted, and \
-                             that the node is not locked";
+                let words = "it ended the TLS handshake. Check that its listener is \
+                             encrypted, and that the node is not locked";
                 Err(self.disconnected(io::Error::new(io::ErrorKind::UnexpectedEof, words)))
             }
             Ok(0) => Err(self.disconnected(io::ErrorKind::UnexpectedEof.into())),
@@ -283,7 +283,8 @@ impl Transport {
         let error = match &self.hints.notice {
             Some(reason) => io::Error::new(io::ErrorKind::ConnectionRefused, reason.clone()),
             None if self.protocol.peer_versions().is_none() => {
-                let advice = "The node may be stopping, or above quorate.connections.max";
+                let advice = "The node may be stopping, or may have reached \
+                              quorate.connections.max";
                 io::Error::new(error.kind(), format!("{error}. {advice}"))
             }
             None => error,

@@ -54,7 +54,7 @@ impl ReassignmentWatch {
         if *wanted != target {
             return Err(format!(
                 "another request cancelled or replaced the reassignment to {}. The voters {} {}. \
-                 Ask again if you still want your target",
+                 Repeat the request if you still want this voter set",
                 listed(wanted.iter().copied()),
                 if is_moving { "move to" } else { "are" },
                 listed(target.into_iter()),
@@ -68,8 +68,8 @@ impl ReassignmentWatch {
             return match self.doubts < DOUBTS_MAX {
                 true => Ok(false),
                 false => Err(format!(
-                    "node {} runs with a new data directory, but its old directory is the voter. \
-                     Name the voters again to replace it",
+                    "node {} runs with a new data directory, but the voter set still has its old \
+                     directory. Repeat the reassignment to replace that directory",
                     voter.id
                 )),
             };

@@ -38,7 +38,8 @@ impl Client {
     pub async fn add_voter(&mut self, id: NodeId) -> Result<(), ClientError> {
         let info = self.quorum_info().await?;
         if info.voters.iter().any(|voter| voter.id == id) {
-            let message = "it is a voter already. To replace its data directory, remove it first";
+            let message = "cannot add the node, because it is a voter already. To replace its data \
+                           directory, remove it first";
             return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::DUPLICATE_VOTER, message));
         }
         let added = at_leader!(self, |session| session.add_observer(id));
@@ -47,8 +48,8 @@ impl Client {
             && error.error_code() == Some(ErrorCode::INVALID_REQUEST)
             && !info.observers.iter().any(|observer| observer.id == id)
         {
-            let message = "it does not fetch from the leader. Start it first, with the cluster id \
-                           of this quorum";
+            let message = "the node does not fetch from the leader. Start it first, with the \
+                           cluster id of this quorum";
             return Err(self.refuse(ApiKey::AddRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
         }
         // An earlier attempt may have succeeded although its response was lost.
@@ -62,7 +63,7 @@ impl Client {
     pub async fn remove_voter(&mut self, id: NodeId) -> Result<(), ClientError> {
         let info = self.quorum_info().await?;
         let Some(voter) = info.voters.iter().find(|voter| voter.id == id) else {
-            let message = "it is not a voter";
+            let message = "the node is not a voter";
             return Err(self.refuse(ApiKey::RemoveRaftVoter, ErrorCode::VOTER_NOT_FOUND, message));
         };
         let directory_id = voter.directory_id;

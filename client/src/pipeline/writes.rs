@@ -38,7 +38,9 @@ impl Writes {
         if before != 0 && before != session.history {
             let error = Arc::new(ClientError::Connect {
                 address: session.transport.address().clone(),
-                error: io::Error::other("a restored log has replaced the one that got the write"),
+                error: io::Error::other(
+                    "the log was restored or recovered after the write was sent",
+                ),
             });
             for lane in &mut self.lanes {
                 lane.abandon_retries(&error);

@@ -128,7 +128,7 @@ pub(crate) fn stray_text(value: &str) -> Option<&'static str> {
     } else if value.contains(" #") || value.contains("\t#") {
         Some("The text from # on is part of the value: move a comment to a line of its own")
     } else if value.starts_with('$') || value.contains("${") {
-        Some("Variables are not replaced: write the value itself")
+        Some("Variables are not expanded: write the value itself")
     } else {
         None
     }

@@ -166,7 +166,7 @@ pub enum FormatError {
     /// The voters are specified both in the configuration and in the format command.
     #[error(
         "{} sets controller.quorum.voters, and the command names the voters as well. For voters \
-         that can change, replace the key by controller.quorum.bootstrap.servers",
+         that can change, replace the key with controller.quorum.bootstrap.servers",
         config.display()
     )]
     TwoVoterLists {
@@ -185,7 +185,7 @@ pub enum FormatError {
     /// The node would start as an observer, but has no bootstrap server other than itself.
     #[error(
         "{} lists only this node in controller.quorum.bootstrap.servers. List other nodes too, or \
-         begin a quorum of one with --standalone",
+         bootstrap a quorum of one with --standalone",
         config.display()
     )]
     OnlyItself {
@@ -227,7 +227,7 @@ pub enum FormatError {
     },
     /// A backup was given without the initial voters of the new quorum.
     #[error(
-        "--from begins a new quorum, so it needs the first voters: give --standalone or \
+        "--from bootstraps a new quorum, so it needs the initial voters: give --standalone or \
          --initial-controllers. A node that joins copies the log from its quorum"
     )]
     BackupWithoutVoters,
@@ -449,7 +449,7 @@ fn has_nothing_but(name: &str, dir: &Path) -> Result<bool, FormatError> {
 }
 
 fn new_meta(config: &ServerConfig, cluster_id: Option<&str>) -> Result<Meta, FormatError> {
-    let random = || uuid::random().map_err(io_error("draw a random id for", &config.log_dir));
+    let random = || uuid::random().map_err(io_error("generate a random id for", &config.log_dir));
     let cluster_id = match cluster_id {
         Some(given) => given.to_owned(),
         None => uuid::encode(random()?),
@@ -536,7 +536,7 @@ fn write_directory(
     match (from, &voters) {
         (Some(from), _) => restore(config, meta, voters, from)?,
         (None, Some(voters)) => write_first_voters(config, voters, now_s)
-            .map_err(io_error("write the first voters in", &log))?,
+            .map_err(io_error("write the initial voters in", &log))?,
         (None, None) => {}
     }
     sync_with_parent(&config.log_dir)?;

@@ -98,6 +98,6 @@ fn advice(key: &str) -> String {
     }
     match keys::misspelt(key) {
         Some(right) => format!("The most similar key is {right:?}"),
-        None => "Remove the line, or take a key from docs/configuration.md".to_owned(),
+        None => "Remove the line, or look up the key in docs/configuration.md".to_owned(),
     }
 }

@@ -35,8 +35,8 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
     ];
     paths.iter().find(|path| key.ends_with(path.name))?;
     let path = with_home(Path::new(value));
-    let relative = "A relative path begins in the working directory: write an absolute path to \
-                    run the node from any directory";
+    let relative = "A relative path is resolved against the working directory: write an absolute \
+                    path to run the node from any directory";
     let cause = stray_text(value).or(path.is_relative().then_some(relative))?;
     let (file, path) = (file.display(), std::path::absolute(path).ok()?);
     Some(format!(

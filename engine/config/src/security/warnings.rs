@@ -48,7 +48,7 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
         } else if key.ends_with("sasl.jaas.config") && entry.value.contains(" user_") {
             warn(
                 entry,
-                "it cannot name users. Add them with `quorate user add`",
+                "this key cannot define users. Add them with `quorate user add`",
             );
         }
     }
@@ -78,14 +78,14 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
         && all.iter().any(|one| one.protocol == Protocol::Ssl)
         && let Some(own) = own_keys.find(|own| !values.per_listener.contains_key(own))
     {
-        warn(entry, &format!("a listener with logins needs {own}"));
+        warn(entry, &format!("a listener with SASL needs {own}"));
     }
     if settings.rules_file.is_none() {
         let keys = [&keys::SUPER_USERS, &keys::ALLOW_EVERYONE, &keys::ACLS_FILE];
         for entry in keys.into_iter().filter_map(|key| values.entry(key)) {
             warn(
                 entry,
-                "each client has all rights. Set authorizer.class.name",
+                "every client has all permissions. Set authorizer.class.name",
             );
         }
     }
@@ -102,14 +102,16 @@ fn of_open_listeners(values: &Values, settings: &NodeSettings) -> Vec<String> {
     };
     let remedy = match settings.rules_file {
         None => Some("set authorizer.class.name"),
-        Some(_) if settings.allows_without_rule => Some("make sure that a rule names the cluster"),
+        Some(_) if settings.allows_without_rule => {
+            Some("make sure that an ACL covers the cluster resource")
+        }
         Some(_) => None,
     };
     if let Some((open, remedy)) = all.iter().find(is_open).zip(remedy)
         && settings.has_login()
     {
         warnings.push(format!(
-            "{file}: listener {} needs no login, so each client of it can add users. Secure it, \
+            "{file}: listener {} needs no login, so any of its clients can add users. Secure it, \
              or {remedy}",
             open.name
         ));
@@ -124,7 +126,8 @@ fn of_open_listeners(values: &Values, settings: &NodeSettings) -> Vec<String> {
     if all.iter().any(|one| one.protocol != Protocol::Plaintext) {
         warnings.extend(all.iter().filter(is_forgotten).map(|one| {
             format!(
-                "{file}: listener {} has no protocol, so it is open. {MAP}",
+                "{file}: listener {} has no protocol, so it is open to all clients, without \
+                 encryption. {MAP}",
                 one.name
             )
         }));

@@ -22,7 +22,7 @@ impl AccessFiles {
         let mut shared: Option<Self> = None;
         for voter in voters {
             let refuse = |text: String| {
-                DevError::io("share the users and rules of", &voter.log_dir)(std::io::Error::other(
+                DevError::io("copy the users and ACLs of", &voter.log_dir)(std::io::Error::other(
                     text,
                 ))
             };
@@ -41,8 +41,8 @@ impl AccessFiles {
                 .is_some_and(|first| first.entries() != files.entries())
             {
                 return Err(refuse(format!(
-                    "its users or rules differ from those of voter {}. Copy the right users.txt \
-                     and acls.txt to all voters",
+                    "its users or ACLs differ from those of voter {}. Copy the right users.txt and \
+                     acls.txt to all voters",
                     voters[0].security.node_id
                 )));
             }

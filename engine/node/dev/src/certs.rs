@@ -80,13 +80,13 @@ impl Authority {
             let pem = read(&path)?;
             if !is_authority_of(&pem, &key) {
                 let why = "ca.pem and ca-key.pem are not the pair that `quorate certs` made. Put \
-                           that pair there, or use an empty directory for a new authority";
+                           that pair there, or use an empty directory for a new CA";
                 return Err(refused(dir, why));
             }
             (pem, key)
         } else if path.exists() {
-            let why = "ca.pem is there without ca-key.pem. Run the command where the authority \
-                       was made, or use an empty directory for a new one";
+            let why = "found ca.pem without ca-key.pem. Run the command where the CA was created, \
+                       or use an empty directory for a new CA";
             return Err(refused(dir, why));
         } else {
             fs::create_dir_all(dir).map_err(DevError::io("create the directory", dir))?;
@@ -123,7 +123,8 @@ impl Authority {
         }
         let has_port = |host: &&String| host.contains(':') && host.parse::<IpAddr>().is_err();
         if let Some(host) = hosts.iter().find(has_port) {
-            let why = format!("{host:?} is no host. Name it without a port");
+            let why =
+                format!("{host:?} is not a host name or IP address. Give the host without a port");
             return Err(refused(&self.dir, &why));
         }
         let mut certificate = parameters(name, self.now_s, days);

@@ -268,7 +268,7 @@ fn make(
     now_s: u64,
     is_secure: bool,
 ) -> Result<(), DevError> {
-    let random = || uuid::random().map_err(DevError::io("draw a random id for", dir));
+    let random = || uuid::random().map_err(DevError::io("generate a random id for", dir));
     let cluster_id = uuid::encode(random()?);
     let plan = Plan {
         dir: absolute(dir)?,

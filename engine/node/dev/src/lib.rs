@@ -121,7 +121,7 @@ pub enum DevError {
         dir: PathBuf,
     },
     /// `--only` names a voter that does not exist.
-    #[error("{} has no voter {id}. Its {voters} voters have folders there", dir.display())]
+    #[error("{} has no voter {id}. It contains the directories of {voters} voters", dir.display())]
     NoSuchVoter {
         /// The quorum's directory.
         dir: PathBuf,

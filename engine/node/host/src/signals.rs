@@ -52,7 +52,9 @@ pub fn end_also_as_process_1() -> io::Result<()> {
 
 /// Terminates a node that is still opening its log. Recovery is safe to interrupt at any point.
 fn exit_during_startup(signal: i32) -> ! {
-    tracing::info!("a signal stops the node before its log is open. The next start opens it again");
+    tracing::info!(
+        "stopping the node on a signal before its log is open. The next start opens the log again"
+    );
     logging::flush(logging::EXIT_PATIENCE);
     if std::process::id() != 1 {
         // systemd treats death by the signal as a clean stop, but a nonzero exit code as a failure.
@@ -90,8 +92,8 @@ impl NodeSignals {
                     && let Some(reload) = &controls.reload
                 {
                     tracing::info!(
-                        "SIGHUP: the node loads its certificates, users and rules. All other \
-                         settings count from its next start on"
+                        "SIGHUP: reloading certificates, users and ACLs. Other settings take \
+                         effect at the next start"
                     );
                     reload.store(true, Ordering::Release);
                     continue;
@@ -107,7 +109,7 @@ impl NodeSignals {
                 }
                 if !escalate_stop(&controls.stop, signal) {
                     tracing::warn!(
-                        "a third signal to stop: the process ends at once, and the next start \
+                        "received a third signal to stop: exiting immediately. The next start \
                          checks the log from its last recovery point"
                     );
                     logging::flush(logging::EXIT_PATIENCE);

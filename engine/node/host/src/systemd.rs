@@ -39,7 +39,7 @@ pub fn report(raft: Arc<RaftMetrics>, waker: Waker) -> io::Result<()> {
             has_warned = true;
             tracing::warn!(
                 %error,
-                "cannot report to systemd, which may stop the node for that. Allow the node to \
+                "cannot report to systemd, which may stop the node as a result. Allow the node to \
                  reach NOTIFY_SOCKET, or use Type=exec without WatchdogSec="
             );
         }

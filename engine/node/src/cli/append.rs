@@ -135,7 +135,7 @@ fn failure(error: &KeyError, number: usize) -> Failure {
         other => (other.to_string(), other.is_retriable()),
     };
     let outcome = match is_unknown {
-        true => "Lines without a printed offset may be committed or not",
+        true => "Lines without a printed offset may or may not be committed",
         false => "Lines without a printed offset are not committed",
     };
     let cause = cause.trim_end_matches('.');
@@ -176,7 +176,7 @@ fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) 
         && let Err(error) = out.line(line).and_then(|()| out.flush())
     {
         if error.kind() != io::ErrorKind::BrokenPipe {
-            tracing::warn!(%error, "the append goes on, but its offsets cannot be printed");
+            tracing::warn!(%error, "the append continues, but its offsets cannot be printed");
         }
         *output = None;
     }

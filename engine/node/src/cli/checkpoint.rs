@@ -21,8 +21,8 @@ const BYTES_MAX: i32 = 1 << 20;
 /// Writes the checkpoint file and prints its path.
 pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
     if is_log_folder(&args.to) {
-        let why = "a node keeps its log there, and would take the file for its own snapshot. Name \
-                   another folder with --to";
+        let why = "a node keeps its log there, and would mistake the file for its own snapshot. \
+                   Choose another directory with --to";
         let (dir, source) = (args.to, io::Error::other(why));
         return Err(CliError::Checkpoint { dir, source });
     }

@@ -63,7 +63,7 @@ pub(super) async fn save_state(
 }
 
 fn incomplete() -> io::Error {
-    io::Error::other("the leader has sent an incomplete backup. Save again")
+    io::Error::other("the leader has sent an incomplete backup. Run the command again")
 }
 
 /// Copies the snapshot and then the committed log into `backup`, and returns the end offset.

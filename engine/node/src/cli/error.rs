@@ -42,13 +42,13 @@ pub enum CliError {
     #[error(transparent)]
     Security(#[from] SecurityError),
     /// A change to the users or ACL files may not have reached every node.
-    #[error("not all nodes have the change: {nodes}. Repeat the command when the cause is gone")]
+    #[error("not all nodes have the change: {nodes}. Fix the cause, then repeat the command")]
     NotOnAllNodes {
         /// The nodes that were missed, each with the reason.
         nodes: String,
     },
     /// Standard input contained no password.
-    #[error("standard input has no password. Write it there, in one line")]
+    #[error("standard input has no password. Pass the password as one line on standard input")]
     NoPassword,
     /// A request to the quorum failed.
     #[error(transparent)]
@@ -72,9 +72,9 @@ pub enum CliError {
     },
     /// The target of a leadership transfer did not catch up in time or is unfit to lead.
     #[error(
-        "voter {id} does not respond or does not catch up in time, is locked, or has a damaged \
-         log or a full disk. So the leader stays. Check /readyz there and on the leader, \
-         then try again"
+        "voter {id} does not respond or does not catch up in time, is locked, or has a damaged log \
+         or a full disk. Leadership was not transferred. Check /readyz on that voter and on the \
+         leader, then try again"
     )]
     NotCaughtUp {
         /// The ID of the requested successor.
@@ -149,8 +149,8 @@ pub enum CliError {
     },
     /// The directory contains no log segments.
     #[error(
-        "{} contains no segments (*.log). A node's log is in the folder <topic>-0 of its data \
-         directory",
+        "{} contains no segments (*.log). A node's log is in the subdirectory <topic>-0 of its \
+         data directory",
         dir.display()
     )]
     NoLog {
@@ -222,9 +222,9 @@ pub enum RecoverError {
     },
     /// Another voter is still accepting connections.
     #[error(
-        "voter {id} accepts connections at {endpoint}. This command is for a quorum that has lost \
-         its majority for good. Stop that voter first, and give its data directory with --dir \
-         as well. If another program has that address, add --assume-stopped"
+        "voter {id} accepts connections at {endpoint}. This command is for a quorum that has \
+         permanently lost its majority. Stop that voter first, and give its data directory with \
+         --dir as well. If another process uses that address, add --assume-stopped"
     )]
     VoterRuns {
         /// The ID of the running voter.

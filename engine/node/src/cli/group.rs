@@ -13,10 +13,9 @@ use quorate_wire::describe_groups::DescribedGroup;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-const PERMISSIONS_HINT: &str = "\
-    A user needs DESCRIBE on the topic to see groups, READ to reset them, and \
-    DELETE to delete them. A rule for a group can deny it too. \
-    A log with records=kraft has no groups";
+const PERMISSIONS_HINT: &str = "A user needs DESCRIBE on the topic to see groups, READ to reset \
+                                them, and DELETE to delete them. An ACL on the group can also deny \
+                                access. A log with records=kraft has no groups";
 
 #[derive(Serialize)]
 struct Group {
@@ -197,13 +196,13 @@ async fn reset(client: &mut Client, group: &str, to: Target) -> Result<(), Failu
         return Err(match error.error_code() {
             Some(ErrorCode::UNKNOWN_MEMBER_ID) => Failure::Refused(in_use(group)),
             Some(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) => Failure::Refused(
-                "the offsets of all groups fill their space. Delete unused groups with `quorate \
-                 group delete`"
+                "the storage for group offsets is full. Delete unused groups with `quorate group \
+                 delete`"
                     .to_owned(),
             ),
             Some(ErrorCode::POLICY_VIOLATION) => Failure::Refused(
-                "the records of groups have reached their bound in the log. Raise log.max.bytes, \
-                 or let the log be compacted with `quorate quorum policy`"
+                "consumer group records have reached their size limit in the log. Raise \
+                 log.max.bytes, or let the log be compacted with `quorate quorum policy`"
                     .to_owned(),
             ),
             Some(ErrorCode::INVALID_GROUP_ID) => Failure::Refused(

@@ -69,7 +69,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         .find(|file| file.exists())
     {
         return Err(Failure::Refused(format!(
-            "{} says that this state is wrong. Give another directory. If there is none, remove \
+            "{} marks this node's state as wrong. Give another directory. If there is none, remove \
              the file to accept the state",
             file.display()
         )));
@@ -175,8 +175,9 @@ fn write(successor: &Successor<'_>) -> Result<(), Failure> {
     });
     match written {
         Err(RecoveryError::Storage(error)) if error.is_no_room() => Err(Failure::Refused(format!(
-            "{} has no room for the new log of {total} bytes. The old log is kept. Free disk \
-             space, or copy the data directory to a larger disk. Then run the command again",
+            "{} has too little free space for the new log of {total} bytes. The old log is kept. \
+             Free disk space, or copy the data directory to a larger disk. Then run the command \
+             again",
             successor.dir.display()
         ))),
         written => Ok(written?),
@@ -392,8 +393,8 @@ fn new_start(
     let earlier = best.remains.recovered.filter(is_enough);
     earlier.or_else(|| gap.start_after(end)).ok_or_else(|| {
         Failure::Refused(format!(
-            "too few numbers are left after offset {} and epoch {}. Give a small --offset-gap, or \
-             leave out a directory with a damaged quorum-state",
+            "too few offsets or epochs are left after offset {} and epoch {}. Give a small \
+             --offset-gap, or leave out a directory with a damaged quorum-state",
             end.offset, end.epoch
         ))
     })
@@ -465,7 +466,7 @@ fn refuse_running_bootstrap(config: &ServerConfig) -> Result<(), Failure> {
         Some(endpoint) => Err(Failure::Refused(format!(
             "the bootstrap server at {endpoint} accepts connections, so the quorum may still run. \
              If it has a leader, start this node as it is. Otherwise stop all nodes first. If \
-             another program has that address, add --assume-stopped"
+             another process uses that address, add --assume-stopped"
         ))),
     }
 }

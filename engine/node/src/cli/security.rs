@@ -150,7 +150,7 @@ fn removals(rules: &[Rule], is_for_files: bool) -> DeleteAclsRequest {
 
 fn warn_of_part(count: usize) {
     if count > 1 {
-        tracing::warn!("some of the rules may have been added. `quorate acl list` shows them");
+        tracing::warn!("some of the ACLs may have been added. `quorate acl list` shows them");
     }
 }
 
@@ -173,7 +173,7 @@ fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
         return files::change_all(bootstrap, &change, &for_files);
     }
     if !status.has_authorizer {
-        tracing::warn!("rules take effect only when the nodes have authorizer.class.name");
+        tracing::warn!("ACLs take effect only if authorizer.class.name is set on the nodes");
     }
     let commit = async |client: &mut Client| {
         let others = match rules.len() {

@@ -54,8 +54,8 @@ pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
     let _ = fs::remove_file(lock_path);
     if !written? {
         return Err(Failure::Refused(
-            "the policy changed during each attempt, so no backup was made. Save again when \
-             it stays the same"
+            "the policy changed during each attempt, so no backup was made. Try again when the \
+             policy is no longer being changed"
                 .to_owned(),
         ));
     }
@@ -171,8 +171,8 @@ async fn access_status(client: &mut Client) -> Result<AccessStatus, CliError> {
         match client.access_status(request).await {
             Err(error) if error.error_code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
                 tracing::warn!(
-                    "the backup will lack the users and rules. They need a user with ALTER on the \
-                     cluster"
+                    "the backup will lack the users and ACLs. To include them, log in as a user \
+                     with the ALTER permission on the cluster"
                 );
             }
             whole => status = whole?,

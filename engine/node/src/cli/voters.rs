@@ -26,7 +26,7 @@ pub(super) fn change(
         work(&mut client).await
     });
     done.map_err(|error| match has_reached_leader {
-        true => error.if_unknown("A change may be stored all the same, so check the result"),
+        true => error.if_unknown("The change may still have been committed, so check the result"),
         false => error,
     })
 }

@@ -35,7 +35,7 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
     check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
     if !config.log_dir.is_dir() {
-        let text = "the data directory is not there. Start or format the node first";
+        let text = "the data directory does not exist. Start or format the node first";
         return Err(SecurityError::new(text).at(config.log_dir.display()).into());
     }
     let users = Some(&settings.users_file).filter(|_| settings.has_login());
@@ -53,7 +53,8 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     match has_any {
         true => Ok(()),
         false => {
-            let text = "it has no file that this node's configuration needs. Choose another node";
+            let text = "the source node has no file that this node's configuration needs. Choose \
+                        another node";
             Err(SecurityError::new(text).at(node).into())
         }
     }
@@ -80,10 +81,16 @@ fn check_cluster(
     }
     let text = match (own.or_else(|| peers.iter().find_map(id_at)), id_at(address)) {
         (Some(own), Some(other)) if own == other => return Ok(()),
-        (Some(own), Some(other)) => format!("it belongs to another cluster: {other}, not {own}"),
+        (Some(own), Some(other)) => {
+            format!("the source node belongs to another cluster: {other}, not {own}")
+        }
         (Some(_), None) if peers.contains(address) => return Ok(()),
-        (Some(_), None) => "it names no cluster id. That needs DESCRIBE on the cluster".to_owned(),
-        (None, _) => "no voter or bootstrap server of this node names its cluster id".to_owned(),
+        (Some(_), None) => {
+            "the source node did not report its cluster id, which requires the DESCRIBE permission \
+             on the cluster"
+                .to_owned()
+        }
+        (None, _) => "no voter or bootstrap server of this node reported a cluster id".to_owned(),
     };
     Err(SecurityError::new(format!(
         "{text}. Name a node of this quorum with --from, or copy the files by hand"

@@ -57,8 +57,8 @@ pub(super) fn change_all(
     on_each_node(nodes(bootstrap, true)?, change_one)?;
     nowhere.first().map_or(Ok(()), |entry| {
         let text = format!(
-            "no node has the {what} {entry:?}. Check its spelling. A file that a node refuses to \
-             load needs --file"
+            "no node has the {what} {entry:?}. Check its spelling. To edit a file that a node \
+             refuses to load, use --file on that node"
         );
         Err(SecurityError::new(text).into())
     })
@@ -77,10 +77,11 @@ fn on_each_node(
         }
     }
     let shared = nodes.shared_ids.iter();
-    let advice = "use --file on both. A replaced disk stays listed for five minutes, or until \
-                  `quorate quorum transfer`";
+    let advice = "Run the command with --file on both nodes. After a disk replacement, the old \
+                  node stays listed for five minutes, or until `quorate quorum transfer`";
     faults.extend(shared.map(|id| format!("a second node with id {id}. {advice}")));
-    let advice = "the leader refuses it. Stop it, and use --file there. It stays listed for 30 s";
+    let advice = "the leader refuses it as a replica. Stop the node, and use --file there. It \
+                  stays listed for 30 s";
     faults.extend(
         nodes
             .refused
@@ -88,7 +89,11 @@ fn on_each_node(
             .map(|one| format!("node {} at {}: {advice}", one.node_id, one.address)),
     );
     let unlisted = nodes.unlisted;
-    faults.extend(unlisted.map(|error| format!("those that only the leader can list ({error})")));
+    faults.extend(
+        unlisted.map(|error| {
+            format!("there may be more nodes, which only the leader can list: {error}")
+        }),
+    );
     print_lines(&lines)?;
     if !faults.is_empty() {
         let nodes = join_errors(&faults);

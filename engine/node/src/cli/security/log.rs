@@ -56,7 +56,9 @@ fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
         ApiResponse::DescribeUserScramCredentials(mut response) => response.status.pop(),
         _ => None,
     };
-    status.ok_or_else(|| SecurityError::new("it is not secured, or runs a release before 0.4.0"))
+    status.ok_or_else(|| {
+        SecurityError::new("the node is not secured, or runs a release before 0.4.0")
+    })
 }
 
 /// Returns the checksum of the voters' users and ACL files. Fails unless all voters respond, agree,
@@ -77,7 +79,7 @@ fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     if faults.is_empty() && checksums.len() > 1 {
         let groups: Vec<String> = checksums.values().map(|ids| format!("{ids:?}")).collect();
         faults.push(format!(
-            "the voters differ in users, rules, super.users or allow.everyone.if.no.acl.found. \
+            "the voters differ in users, ACLs, super.users or allow.everyone.if.no.acl.found. \
              These groups agree: {}. Compare `quorate user list --file` and `quorate acl list \
              --file`, and repeat the missing changes. A user that was added with --file on each \
              node has different salts: add it again with --bootstrap-server",

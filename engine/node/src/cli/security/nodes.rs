@@ -36,9 +36,9 @@ pub(super) struct Nodes {
 impl Nodes {
     /// Returns the address of node `id`, after verifying that this node responds there.
     pub(super) fn locate(&self, id: NodeId) -> Result<&(String, u16), SecurityError> {
-        let unknown = "the leader does not hear it, or it has no listener for this command. Start \
-                       it, or use --file there. A removed node stays listed for five minutes. \
-                       --bootstrap-controller reaches no observers";
+        let unknown = "the node is not in contact with the leader, or has no listener for this \
+                       command. Start the node, or use --file there. A removed node stays listed \
+                       for five minutes. Observers cannot be reached with --bootstrap-controller";
         let address = self.addresses[&id].as_ref();
         let address = address.ok_or_else(|| SecurityError::new(unknown))?;
         check_node(address, &self.cluster, id, &security()).map_err(|error| {
@@ -64,7 +64,7 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
         for _ in 0..ELECTIONS_MAX {
             match u64::try_from(cluster.observers_known_in_ms) {
                 Ok(ms @ 1..) if is_for_change => {
-                    logging::say("waiting until the new leader has heard its observers\n");
+                    logging::say("waiting until the new leader has discovered its observers\n");
                     std::thread::sleep(Duration::from_millis(ms));
                 }
                 _ => break,
@@ -107,7 +107,7 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
             unlisted: match quorum.and(confirmed) {
                 Err(error) => Some(error.to_string()),
                 Ok(()) => (cluster.observers_known_in_ms > 0)
-                    .then(|| "the leader changes again and again".to_owned()),
+                    .then(|| "the leader keeps changing".to_owned()),
             },
             cluster,
         })
