@@ -2,7 +2,8 @@
 //!
 //! A hung leader does not close its connections. So when a response is overdue, the client polls
 //! the other nodes. It abandons the leader only for a newer one, because a slow leader is better
-//! than none.
+//! than none. A short request timeout would also detect a hung leader, but would resend requests to
+//! a leader that is merely busy.
 
 use crate::error::{Address, ClientError};
 use crate::leader::{self, Cluster};

@@ -8,8 +8,11 @@
 //! - `read.rs` serves snapshots to replicas and consumers.
 //!
 //! Batches in a snapshot keep their original offsets, so the same file serves both replicas and
-//! consumers. The header and footer batches are defined in `quorate-format`. A snapshot gets its
-//! final file name only after all of its contents are durable.
+//! consumers. Kafka uses snapshots for metadata and a log cleaner for topics, but using both here
+//! would mean two copies of the state.
+//!
+//! The header and footer batches are defined in `quorate-format`. A snapshot gets its final file
+//! name only after all of its contents are durable.
 
 pub(crate) mod check;
 pub(crate) mod digest;

@@ -2,7 +2,8 @@
 //!
 //! Each set of metrics belongs to one event loop, its only writer, and is aligned to avoid false
 //! sharing with other loops. [`BackgroundCounts`] is the exception, with several writers. Updating
-//! a metric takes no lock, allocates nothing and sends no message.
+//! a metric takes no lock, allocates nothing and sends no message. Having a single writer also
+//! keeps atomic additions off the commit path.
 
 mod cell;
 mod histogram;

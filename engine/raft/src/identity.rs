@@ -14,12 +14,21 @@
 //! - **A different start id** with the same directory is an ordinary restart if the previous
 //!   process is gone. While that process is alive, the new one is refused as a copy.
 //!
-//! Voters also compare their configured voter ids, because two different lists can elect two
-//! leaders.
+//! A replacement waits for the other voters to be in sync because the new directory has neither the
+//! records nor the vote of the old one.
 //!
-//! The input is the [`Introduction`] that a process sends on each connection. Kafka nodes send
-//! none, so only their directory is known. The checks are inactive until [`Raft::identify`] is
-//! called.
+//! A start id combines a random number with a number that changes when the directory is emptied.
+//! Because that number is part of the id, even leaders of older releases pass it on. A copy is
+//! detected only while both processes are reachable: copies that run one after the other, or on
+//! opposite sides of a partition, look like a restart.
+//!
+//! Voters also compare their configured voter ids, because two different lists can elect two
+//! leaders. When the log defines the voters, it also lists their directories, so only copies of a
+//! directory remain to be detected here.
+//!
+//! The input is the [`Introduction`] that a process sends once on each connection, in tagged fields
+//! of ApiVersions. Kafka nodes send none, so only their directory is known. The checks are inactive
+//! until [`Raft::identify`] is called.
 //!
 //! This module holds the state, and `admission` makes the decisions.
 

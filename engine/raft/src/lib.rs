@@ -4,6 +4,10 @@
 //! every run can be replayed. The caller, called the *driver*, feeds [`Raft`] with inputs and
 //! executes the resulting [`Output`]s in order. Record data never passes through the crate.
 //!
+//! Each disk completion carries a *generation*, which counts the log's truncations and replacements
+//! by a snapshot. Completions from an earlier generation are ignored, because a late one could
+//! otherwise acknowledge records that have been truncated in the meantime.
+//!
 //! ```text
 //! requests, responses --> +------+ --> send, respond
 //! disk completions    --> | Raft | --> append, truncate, persist

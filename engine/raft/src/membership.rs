@@ -11,7 +11,9 @@
 //!
 //! In a *reassignment*, an operator names a target set, and the leader makes the single changes
 //! itself. It removes dead voters first, then alternates additions and removals, and leaves its own
-//! removal for last. The target is stored in the log, so each new leader continues the work.
+//! removal for last. The target is stored in the log, so each new leader continues the work. Dead
+//! voters go first because they count towards the size of the majority without helping to reach it.
+//! Joint consensus could change several voters at once, but Kafka nodes do not implement it.
 
 pub(crate) mod addresses;
 pub(crate) mod change_check;

@@ -10,8 +10,12 @@
 //! 3. The leader resigns and names the successor first. Having the longest log, the successor wins
 //!    immediately, and no appended record is lost.
 //!
-//! If this takes longer than the election timeout, the transfer is aborted. The voting rules do not
-//! depend on transfers, so safety is unaffected.
+//! Paused appends wait in the node, because rejected clients would search for a leader that does
+//! not exist yet.
+//!
+//! If the transfer takes longer than the election timeout, the transfer is aborted. The voting
+//! rules do not depend on transfers, so safety is unaffected. Priorities play no part in voting
+//! either, because a preferred candidate with a short log could then block every election.
 
 pub(crate) mod eligibility;
 pub(crate) mod full_disk;

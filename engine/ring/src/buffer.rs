@@ -1,6 +1,9 @@
 //! Memory for direct I/O: whole 4 KiB blocks, aligned to 4 KiB.
 //!
 //! Never shared: an `AlignedBuf` has one owner, which may be an operation in flight.
+//!
+//! A virtual disk may have a cost for each physically contiguous range of memory in a request. The
+//! large buffers for write groups, zero-filling and reads therefore ask for transparent huge pages.
 
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};

@@ -2,7 +2,9 @@
 //!
 //! A commit involves sockets, disk writes, an fsync and timers. A [`Ring`] lets one thread start
 //! all of these and wait for any of them, usually in one system call. It runs on io_uring, or with
-//! the same semantics on epoll and a thread pool where io_uring is forbidden.
+//! the same semantics on epoll and a thread pool where io_uring is forbidden, as in many
+//! containers. The engine is chosen for the whole ring rather than for each operation, because
+//! tests could not cover every mixture.
 //!
 //! ```text
 //! recv, send, write, ...        turn()

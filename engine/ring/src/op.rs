@@ -2,6 +2,9 @@
 //!
 //! An [`Op`] is what a slot holds. For io_uring it turns into a submission entry, and later, with
 //! the kernel's result, into a completion. Nothing here talks to the kernel.
+//!
+//! A short send can be submitted silently, so that the kernel reports it only if it fails to send
+//! all bytes. That saves the loop a wake-up (`silent_entry`).
 
 use crate::buffer::AlignedBuf;
 use crate::completion::CompletionKind;

@@ -1,4 +1,8 @@
 //! The facts about a connection that request handlers need.
+//!
+//! The security layer decides what a client may see, but the client service builds the response. So
+//! each request carries its listener and permissions. Filtering finished responses instead would
+//! require the security layer to know every message type.
 
 /// A connection's listener and permissions. The default is an unrestricted client on the first
 /// listener.

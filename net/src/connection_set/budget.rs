@@ -1,6 +1,13 @@
 //! Connection and memory counters shared by all event loops.
 //!
-//! The policies that pause or close connections are in `starved.rs` and `pressure.rs`.
+//! All clients share one memory budget, because limits per connection do not bound the total: 1,000
+//! connections with 16 MiB each would use about 16 GB. Each connection also has 64 KiB of its own,
+//! so that other clients cannot block it completely. `descriptors.rs` shares out file descriptors
+//! for the same reason.
+//!
+//! Closing every connection that exceeds a limit would not help, because a slow consumer would
+//! reconnect and repeat its request. The policies that pause or close connections are in
+//! `starved.rs` and `pressure.rs`.
 
 use quorate_wire::ApiResponse;
 use std::sync::Arc;

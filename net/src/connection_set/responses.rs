@@ -1,4 +1,7 @@
 //! Queues responses: encoded individually, from a template, or encoded once for many connections.
+//!
+//! Consumers that wait at the end of the log share one encoded response, if the raft loop serves
+//! their connections.
 
 use super::{ConnectionSet, Origin};
 use bytes::Bytes;

@@ -1,7 +1,8 @@
 //! The client endpoints of the quorum's nodes.
 //!
 //! The voter configuration contains only controller endpoints. Client endpoints are learned by
-//! sending DescribeCluster to each peer's controller listener.
+//! sending DescribeCluster to each peer's controller listener. Otherwise every node's configuration
+//! would have to repeat the client endpoints of all the others.
 
 use quorate_raft::{Endpoint, NodeId, VoterSet};
 use std::collections::{BTreeMap, BTreeSet};

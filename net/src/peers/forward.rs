@@ -2,7 +2,8 @@
 //!
 //! Responses arrive in order, and the leader holds an administrative change until it commits. To
 //! avoid head-of-line blocking, each such change gets its own link. Other requests share a link
-//! only with requests of the same API.
+//! only with requests of the same API. A forwarded change carries the principal of its original
+//! client, so that the leader can authorize it.
 
 use super::Peers;
 use super::link::Forwards;

@@ -1,6 +1,12 @@
 //! Estimates the round-trip time to the leader from a follower's regular Fetches.
 //!
-//! Queueing can only add time, so the estimate is the minimum over a measurement period.
+//! The estimate decides how many Fetches are pipelined. The leader reports how long it held each
+//! Fetch, and the follower subtracts that time. Queueing can only add time, so the estimate is the
+//! minimum over a measurement period. TCP's own estimate is not used, because behind a proxy it
+//! covers only the path to the proxy.
+//!
+//! Frequent large responses raise the estimate enough to turn pipelining on, so that a follower
+//! receives records while it writes earlier ones.
 
 use super::Peers;
 use quorate_raft::Instant;

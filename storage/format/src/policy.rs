@@ -1,6 +1,7 @@
 //! How much of the log is kept: Kafka's `cleanup.policy` and the settings that belong to it. The
-//! policy stands in the log, in a tagged field of the Voters record (`voters.rs`), so that all
-//! replicas agree on it.
+//! policy is stored in the log, in a tagged field of the Voters record (`voters.rs`), so that all
+//! replicas remove the same records. A setting in each node's configuration could not guarantee
+//! that.
 //!
 //! | bytes | field |
 //! |---|---|

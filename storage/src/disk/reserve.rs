@@ -1,9 +1,17 @@
 //! Reserves disk space for state files, so that votes and new epochs can be stored on a full disk.
 //!
+//! A full disk is not fatal. The active segment already has its space, and no acknowledged record
+//! depends on a new segment or vote, so those writes can be retried later. A restart reuses blocks
+//! that the node owns (`log/in_place.rs`), and this module reserves 1 MiB for small files.
+//!
 //! When a write runs out of space, the file's standby is used if it has one (`standby.rs`).
 //! Otherwise the reserve file is deleted, the write is retried, and the reserve is recreated as
 //! large as possible. That fails if another process takes the freed space first. If the reserve is
 //! gone, the space reserved for the next snapshot is used.
+//!
+//! Running out of space is fatal only for a write group, because the file system had already
+//! allocated its blocks. Copy-on-write breaks that guarantee, so on btrfs it must be disabled for
+//! the directory.
 
 use crate::disk::dir_mutex::{DirGuard, DirMutex};
 use crate::disk::replace::{is_no_room, replace_file, write_synced};

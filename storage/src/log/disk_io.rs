@@ -11,6 +11,10 @@
 //! Only one group is written at a time, because consecutive groups can share a block. A flush
 //! counts only for writes that completed before it started, and groups complete in order. After a
 //! short or interrupted write, the whole group is rewritten from memory. A failed flush is fatal.
+//!
+//! Only a full group is written during the previous group's flush. A smaller group waits and
+//! collects more appends, because overlapping all groups makes commits slower (see "Overlapping
+//! groups" in `bench/README.md`).
 
 use crate::disk::file_disk::FileDisk;
 use crate::log::events::GroupTimes;

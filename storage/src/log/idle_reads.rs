@@ -1,7 +1,8 @@
 //! Starvation detection for the idle-priority read thread.
 //!
-//! An idle-priority thread barely delays commits, but on a busy host it barely runs. When it falls
-//! too far behind, reads go to a normal thread for a while.
+//! Consumers of old records should use only the CPU time that commits leave, so their large reads
+//! run at idle priority. Such a thread barely delays commits, but on a busy host it barely runs.
+//! When it falls too far behind, reads go to a normal thread for a while.
 
 #![allow(clippy::disallowed_methods)] // the thread measures its own speed
 

@@ -2,7 +2,9 @@
 //! the page cache.
 //!
 //! Filling the cache costs more than the read itself, and delays fsyncs. One pass over the log
-//! gains nothing from the cache. Many consumers that start together need it to spare the disk.
+//! gains nothing from the cache. Many consumers that start together need it to spare the disk. So
+//! the first large read of a range bypasses the cache, and a second reader uses the cache if it
+//! follows within 16 segments.
 
 use quorate_raft::Offset;
 use std::collections::VecDeque;

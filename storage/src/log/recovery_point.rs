@@ -3,7 +3,9 @@
 //! It is written about once per segment. It stores an offset below which the log is durable and
 //! committed, the derived state there, and the lengths and latest voter sets of the earlier
 //! segments. If those lengths still match, recovery starts at the segment that contains the offset.
-//! The skipped segments are verified in the background.
+//! The scrubber verifies the skipped segments in the background, and damage is repaired from
+//! another voter while the node runs. Scanning everything at startup would take minutes for a large
+//! log, and would still miss damage that occurs later.
 //!
 //! Releases up to 0.2.0 do not know the file but delete `.tmp` files at startup, so anything they
 //! write is always scanned.

@@ -2,6 +2,9 @@
 //!
 //! Holds every batch that is not flushed yet, and flushed ones up to a bound in bytes. It never
 //! reads the disk; what it no longer has is read through the segment index.
+//!
+//! A large batch stays in the buffer in which it was received, and responses are sent from that
+//! buffer. Without TLS, a node therefore copies such a batch only once, into its write group.
 
 use crate::StampedBatch;
 use bytes::{Bytes, BytesMut};

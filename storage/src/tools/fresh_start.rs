@@ -3,6 +3,9 @@
 //! The old records keep their offsets, in one snapshot. That snapshot ends a gap after them, so the
 //! new log uses no offset and no epoch of the lost one. A consumer that was ahead then stands in
 //! the gap, and its next Fetch returns the first new record.
+//!
+//! Raising only the epoch would not be enough, because many consumers store nothing but an offset.
+//! Keeping the gap inside the snapshot means that segments never have to contain one.
 
 use crate::disk::Disk;
 use crate::error::{Context, Operation, StorageError};

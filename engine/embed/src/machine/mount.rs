@@ -2,6 +2,11 @@
 //!
 //! A node warns if an fsync does not empty the disk's write cache there. It still starts: such a
 //! mount is safe if the cache survives a power cut, and only the operator knows that.
+//!
+//! The options also decide how writes are submitted. On ext4, the submitting call can wait for the
+//! journal in order to update the file's modification time. A raft loop that writes the log itself
+//! must not block, so it leaves its writes to the kernel's workers. With `lazytime` there is no
+//! such wait, and the loop writes directly.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;

@@ -1,9 +1,9 @@
 //! Finds the fastest flush method for a disk.
 //!
-//! `quorate format` benchmarks each method with the real log writer and stores the choice for later
-//! starts. It measures both on an idle machine and with all CPUs busy, because the winner in one
-//! case may lose badly in the other. The methods alternate in short rounds, so that outside noise
-//! affects them equally.
+//! No method is the fastest on every drive, so `quorate format` benchmarks each one with the real
+//! log writer and stores the choice for later starts. It measures both on an idle machine and with
+//! all CPUs busy, because the winner in one case may lose badly in the other. The methods alternate
+//! in short rounds, so that outside noise affects them equally.
 //!
 //! The choice affects only speed, since all methods are equally durable. A node without a
 //! stored choice measures its own write groups instead (`loops/flush_tuner.rs`).

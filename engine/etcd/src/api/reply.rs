@@ -2,8 +2,10 @@
 //!
 //! Encoding a large response up front would let a client that stops reading pin a full copy of it
 //! in memory. A [`Reply`] instead keeps long lists and large values as references to the store's
-//! data, and encodes them chunk by chunk as they are sent. The total length is computed in advance,
-//! because the gRPC frame header contains it.
+//! data, and encodes them chunk by chunk as they are sent. A large Range thus takes 16 bytes per
+//! key. Only as much is encoded as the stream's flow control window accepts, so an unread stream
+//! holds no buffer that other streams need. The total length is computed in advance, because the
+//! gRPC frame header contains it.
 //!
 //! Both protobuf and JSON allow fields in any order, so the lazy fields are simply appended after
 //! the rest of their message.

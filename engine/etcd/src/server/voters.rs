@@ -2,7 +2,8 @@
 //!
 //! The membership RPCs only record a desired role in the replicated roster. The leader polls the
 //! members' phases, and adds or removes voters through the engine. It takes one step at a time,
-//! each on current facts, so that no member becomes a voter while it is being removed.
+//! each on current facts, so that no member becomes a voter while it is being removed. The engine
+//! remains the only owner of the voter set, so `quorate quorum` works alongside these RPCs.
 
 use super::member::Member;
 use crate::state::ids::node_id_of;

@@ -5,9 +5,10 @@
 //! read at a past revision starts in the tree and follows those links backwards. Both structures
 //! are copy-on-write, so a clone is a cheap snapshot for another thread.
 //!
-//! Compaction only advances a marker, and [`Keys::sweep`] frees the memory later. Members sweep at
-//! different speeds, so no command outcome, size, hash or snapshot byte may depend on the progress
-//! of the sweep.
+//! Compaction only advances a marker, and [`Keys::sweep`] frees the memory later, in small steps.
+//! The history keeps cumulative sizes, so the quota is released without waiting for the sweep.
+//! Members sweep at different speeds, so no command outcome, size, hash or snapshot byte may depend
+//! on the progress of the sweep.
 
 use super::count_cache::CountCache;
 use super::entry::{Entry, Fields};

@@ -4,6 +4,9 @@
 //! RPC handlers read the same [`State`] under a mutex. Applying a command also updates the member's
 //! watches, lease deadlines and auth tokens under that lock. Requests that only the leader can
 //! answer, such as lease renewals, arrive as a [`Question`] and bypass the log.
+//!
+//! Only the apply thread holds the mutex for long. Publishing a clone of the store after each
+//! command would avoid the lock, but every put would then copy a path in each copy-on-write tree.
 
 use super::deadlines::Deadlines;
 use super::keys::Keys;

@@ -4,6 +4,8 @@
 //! without visiting its leaves. The summary's key count is exact, while its revisions are upper
 //! bounds. Deleting a key stores a tombstone, which is removed only after compaction. Clones share
 //! nodes until they are modified.
+//!
+//! The tree is implemented here because existing libraries of persistent maps lack such summaries.
 
 use super::entry::Entry;
 use crate::api::interval::Interval;

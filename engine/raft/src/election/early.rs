@@ -7,7 +7,7 @@
 //!
 //! The election rules are unchanged: a majority must grant the pre-vote, and voters that are still
 //! in contact with the leader refuse. In that case the replica resumes following with the remainder
-//! of its fetch timer.
+//! of its fetch timer. No early election starts if a voter is known to lack support for pre-votes.
 
 use crate::election::failure_detector::SilenceTimer;
 use crate::raft::{Raft, State};

@@ -1,7 +1,8 @@
 //! Bounds how far one message may raise the epoch.
 //!
 //! Epochs are 31 bits, and a replica never goes back to an older one. One flipped bit in a message
-//! could therefore use up all epochs, and no election would be possible after it.
+//! could therefore use up all epochs, and no election would be possible after it. So a message may
+//! raise the epoch by at most 16,777,216.
 
 use crate::identity::gap::Gap;
 use crate::identity::gap_clock::start_of_epoch;

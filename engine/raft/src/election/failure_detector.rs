@@ -1,12 +1,15 @@
 //! Detects a hung or partitioned leader long before the fetch timeout.
 //!
 //! A voter asks the leader to respond to each Fetch within [`WAIT_MS`]. If no response arrives, it
-//! starts an early pre-vote (see `early`), which succeeds only if a majority has lost contact. A
-//! new leader may then be elected during the old leader's lease. That is safe only if the old
-//! leader confirms its reads with a majority, as every leader that sends a `Stamp` does.
+//! starts an early pre-vote (see `early`), which succeeds only if a majority has lost contact,
+//! since the failure may be in this voter's own network. A new leader may then be elected during
+//! the old leader's lease. That is safe only if the old leader confirms its reads with a majority,
+//! as every leader that sends a `Stamp` does.
 //!
 //! The timer has two stages, and the second starts only when the first has fired. So a pause of
-//! this process or of the whole machine is not mistaken for a silent leader.
+//! this process or of the whole machine is not mistaken for a silent leader. The second stage grows
+//! with the response delays that the voter has recently seen. A short fixed timeout would instead
+//! depose a leader after one long write.
 
 use crate::identity::stamp::Stamp;
 use crate::raft::{Raft, State};

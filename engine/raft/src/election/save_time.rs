@@ -2,7 +2,8 @@
 //!
 //! An election needs three sequential writes: the candidate's vote, the voters' votes and the
 //! winner's leadership. With slow fsyncs these can exceed the election timeout, and voters that did
-//! not wait would split the vote repeatedly.
+//! not wait would split the vote repeatedly. The timeouts are therefore at least four times as long
+//! as one such write.
 
 use crate::mutant::Mutant;
 use crate::output::ElectionSeq;

@@ -2,6 +2,10 @@
 //!
 //! A replica grants one vote per epoch, and holds the response until the vote is durable (see
 //! `persistence`).
+//!
+//! A candidate that is missing from the local voter set can still get a vote, because the local log
+//! may lack the record that added it. However, a replica that is in contact with its leader refuses
+//! such a candidate, so that a removed voter cannot depose the leader.
 
 use crate::error_code::ErrorCode;
 use crate::identity::stamp::Stamp;

@@ -1,8 +1,10 @@
 //! Lets restored voters agree on the offset gap that follows their backup.
 //!
 //! A restored log skips ahead, so that offsets lost with the old quorum are never reused. The gap
-//! depends on the current time. It cannot be chosen when formatting, because voters are formatted
-//! at different times, perhaps long before they start. Instead it goes through three states:
+//! depends on the current time, because a second restore of the same backup knows nothing of the
+//! first and would repeat a fixed gap. It cannot be chosen when formatting, because voters are
+//! formatted at different times, perhaps long before they start. Instead it goes through three
+//! states:
 //!
 //! 1. *Open*: the logs start right after the backup. The voters hold a normal election, except that
 //!    candidates derive their epochs from their clocks (`gap_clock`).

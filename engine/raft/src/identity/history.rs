@@ -14,8 +14,9 @@
 //!   releases get an id.
 //!
 //! A leader persists a new id before announcing it, and followers adopt their leader's id. The id
-//! is not a log record, so older releases and Kafka nodes never see it. Logs without an id are
-//! distinguished by the checksum of their first batch and by their [`Landmarks`].
+//! is not a log record, so older releases and Kafka nodes never see it. If it were a record, older
+//! releases would drop it from their snapshots, and a later leader would generate a second id. Logs
+//! without an id are distinguished by the checksum of their first batch and by their [`Landmarks`].
 //!
 //! The history file also stores:
 //!

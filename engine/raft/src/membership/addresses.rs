@@ -4,6 +4,10 @@
 //! advertises an address. If the two differ, the advertised one is a *claim*: the voter may have
 //! moved, or may be misconfigured. A probe verifies the claim (see `discovery`). Until then, no
 //! other request is sent there, and no leader announces the address or writes it to the log.
+//! Otherwise a wrong address would go unnoticed until the next election.
+//!
+//! A leader that has moved probes its own new address. That probe cannot detect a firewall that
+//! blocks only other machines.
 //!
 //! Without [`Raft::identify`], processes cannot be identified, so addresses are accepted
 //! unverified.

@@ -1,8 +1,12 @@
 //! Treats a large response that is still being transferred as proof that the peer is alive.
 //!
 //! An 8 MB batch takes more than six seconds on a 10 Mbit/s link. While bytes flow at
-//! [`RESPONSE_RATE_MIN`] or faster, the follower keeps waiting and the leader does not resign. They
-//! never renew the leader's read lease. A slower link is treated as broken.
+//! [`RESPONSE_RATE_MIN`] or faster, the follower keeps waiting and the leader does not resign. A
+//! slower link is treated as broken. Longer timeouts would also allow such transfers, but would
+//! delay the detection of every failure.
+//!
+//! The flow of bytes never renews the leader's read lease, because the kernel acknowledges bytes
+//! even for a suspended process.
 
 use crate::config::Config;
 use crate::raft::{Raft, State};

@@ -1,8 +1,9 @@
 //! Confirmation rounds, in which the leader learns which replicas still follow it after a given
 //! moment. Linearizable reads and voter changes (`change_check`) wait for a round.
 //!
-//! The arrival of a Fetch proves nothing, because it may have been sent before the round started. A
-//! replica has responded once it has done one of the following in this epoch:
+//! The leader's lease cannot replace a round, because an early election does not wait for the lease
+//! to expire. The arrival of a Fetch proves nothing either, because it may have been sent before
+//! the round started. A replica has responded once it has done one of the following in this epoch:
 //!
 //! - It accepted a BeginQuorumEpoch that was sent in this round or a later one. Kafka nodes and all
 //!   Quorate releases do that, even as observers.

@@ -3,6 +3,9 @@
 //!
 //! While clients append, the work gets a base rate plus a multiple of the appended bytes. So it
 //! outpaces the growth of the log and finishes under any load. Without appends it is not limited.
+//!
+//! This limit applies in addition to the node's disk budget, because the work also competes with
+//! commits for the CPUs and the network.
 
 use crate::types::Instant;
 

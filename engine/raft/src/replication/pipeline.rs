@@ -17,7 +17,8 @@
 //!
 //! A session is never repaired. Anything unexpected ends it, and the next Fetch opens a new one at
 //! the flushed offset. Sessions do not change what is acknowledged: only the flushed offset in a
-//! Fetch, validated against the leader's log.
+//! Fetch, validated against the leader's log. Separate acknowledgements would cost two more
+//! messages for each write group.
 
 use crate::message::{BatchMeta, FetchRequest, FetchResponse, FetchSession};
 use crate::mutant::Mutant;

@@ -6,7 +6,8 @@
 //!
 //! Committed offsets are stored as records in the replicated log, which the coordinator accesses
 //! through [`OffsetLog`]. The membership of each stable group is stored in the log as well, so a
-//! change of leader does not force a rebalance.
+//! change of leader does not force a rebalance. As in Kafka, the membership is written once per
+//! rebalance. Session timers exist only in the leader's memory, and restart under the next leader.
 #![forbid(unsafe_code)]
 
 mod coordinator;

@@ -5,7 +5,13 @@
 //! permission, so the tables count as current only if the node was recently caught up. Otherwise
 //! they are marked as unsure until the node has caught up and the fetched changes are committed.
 //!
-//! The feed also strips these records from the batches that consumers read.
+//! Each request carries the access control generation under which it was authorized. A request that
+//! waited through an election may have missed a revocation by another leader, so the new leader
+//! closes its connection.
+//!
+//! The feed also hides user and ACL records from consumers, who receive a filler record in place of
+//! each. Only reads that start before the last such record need to be scanned. Encrypting the
+//! records instead would require a key that every new disk would have to be given.
 
 use crate::now::Now;
 use crate::replica::{CAUGHT_UP_WITHIN_MS, Replica};

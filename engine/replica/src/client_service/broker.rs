@@ -1,4 +1,8 @@
 //! The node as clients see it: its identity, its addresses, and whether it serves them now.
+//!
+//! Kafka's controllers serve no clients. While one of them leads, each Quorate node therefore
+//! advertises itself as the leader and serves reads. Appends have to wait until a Quorate node
+//! leads.
 
 use super::access_feed::AccessFeed;
 use crate::now::Now;

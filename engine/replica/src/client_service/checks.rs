@@ -1,6 +1,9 @@
 //! Validates the records inside compressed batches before any part of a request is appended. If the
 //! log is shared with Kafka's Raft nodes, it also converts batches to a form they can read.
 //!
+//! Every record must be validated, because one malformed record in a batch with a valid checksum
+//! would stop all consumers permanently.
+//!
 //! Requests that take about a millisecond or less are validated inline. Larger ones go to a worker
 //! thread, so that they cannot delay votes and fetches on the raft loop. To preserve ordering,
 //! later Produce requests from the same connection are queued until the result arrives. The limit

@@ -11,6 +11,9 @@
 //!    rejected sequence numbers (`refused.rs`).
 //! 3. A final error is withheld while an earlier batch still has to be retried (`open.rs`).
 //!
+//! A rejected batch must not simply consume its sequence numbers, because librdkafka would then
+//! report the rejected records as delivered.
+//!
 //! `admission.rs` and `produce.rs` apply the rules, using bounded memory (`recent.rs`). A log with
 //! conditions enabled also stores the rejections, so rules 1 and 2 survive a leader change.
 

@@ -6,6 +6,10 @@
 //! | overwritten records | each node | the policy, once the node has caught up with its leader |
 //! | tombstones | the leader | its running time since all voters hid the deleted values |
 //!
+//! The leader decides what expires, because another node may have an outdated policy or a wrong
+//! clock. Records also age by running time, so that a client's timestamp in the future cannot stop
+//! retention.
+//!
 //! A record is hidden once consumers read its offset range from a compacted snapshot, even if a
 //! segment still contains it. A consumer can move between voters, so a tombstone must stay as long
 //! as any voter could serve the value that it deletes.

@@ -1,6 +1,9 @@
 //! Conditional appends, which the leader checks against its whole log, including uncommitted
 //! records.
 //!
+//! The check comes before the append, because deciding after the commit would expose the rejected
+//! records to consumers.
+//!
 //! No result may depend on records that are later truncated. A batch that passes is safe, because
 //! it commits after everything that it was checked against. For a batch that fails, the leader
 //! appends a rejection record and responds once that is committed. If there is no space for that

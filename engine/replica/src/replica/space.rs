@@ -1,7 +1,8 @@
 //! Reserves disk space for snapshots.
 //!
 //! Only a snapshot can shorten the log, so creating one must remain possible when the disk or
-//! `log.max.bytes` is nearly exhausted.
+//! `log.max.bytes` is nearly exhausted. Checking the free space would not be enough, because
+//! another process can take it at any time.
 //!
 //! - Space for the next snapshot is reserved in advance. That snapshot can be as large as the last
 //!   one plus the log since. If not even the last one's size is available, the disk counts as full.

@@ -4,6 +4,9 @@
 //! state machine version they need is active. A queued proposal has not left the node, so any
 //! failure here guarantees that it was not committed. Under overload, rejecting a proposal here is
 //! therefore better than letting it time out later with an unknown outcome.
+//!
+//! Each node has its own window. A limit at the leader would leave the outcome of rejected
+//! proposals unknown, and would let one node crowd out the others.
 
 use super::context::{Context, Leadership};
 use super::pace::Pace;

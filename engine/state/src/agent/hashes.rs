@@ -1,14 +1,19 @@
 //! Detects diverged state machines by comparing snapshot hashes with those of the voters.
 //!
-//! All nodes snapshot their state at the same offsets and exchange the hashes through the leader.
-//! Any mismatch raises an alarm. A mismatch can also come from nondeterministic serialization, so a
-//! node stops itself only if all of the following hold:
+//! A control record tells all nodes to snapshot their state at the same offset. The hash is
+//! computed from the snapshot's bytes, so it needs no second pass over the state. The nodes
+//! exchange the hashes through the leader. Any mismatch raises an alarm. A mismatch can also come
+//! from nondeterministic serialization, so a node stops itself only if all of the following hold:
 //!
 //! - A majority of the voters, running the same application version, agrees on a different hash.
 //! - Each of them computed it from a starting state that this node shared. A node that loaded
 //!   another node's snapshot would only repeat that node's error.
 //! - Their bytes are not merely a reordering of this node's bytes.
 //! - In a self-check, this node pauses applying and writes identical snapshots for a second.
+//!
+//! A second checksum that ignores the order of the bytes detects a reordering, so that equal hash
+//! maps stop no node. The self-check alone would miss this case, because one map keeps its
+//! iteration order. A trial restore is not used, because it could damage a correct state.
 //!
 //! The alarm clears when a majority agrees again without having loaded a snapshot in between.
 

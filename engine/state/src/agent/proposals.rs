@@ -3,7 +3,8 @@
 //! Proposals get increasing sequence numbers and are sent to the leader of a specific epoch. That
 //! leader appends each number once, in order, and only in that epoch (`leading.rs`). The first
 //! committed batch of a later epoch therefore proves that any proposals not yet seen are lost. Only
-//! then are they sent to the new leader.
+//! then are they sent to the new leader. Kafka's idempotent producers could not give this
+//! guarantee, because the log expires producers and remembers only a few batches of each.
 //!
 //! The counters satisfy `handled <= in_flight <= last` and `sent <= last`. A proposal above `sent`
 //! cannot commit without being sent again, so it can safely fail as not committed. For any other

@@ -5,6 +5,9 @@
 //! changes, the certificate, user and permissions are checked again, and the connection is closed
 //! if it is no longer admitted. A forwarded request must be allowed for both the forwarding node
 //! and the original client.
+//!
+//! The cached permissions are a bit set. Recomputing them from the log's tables reads only the ACLs
+//! that apply to the connection's principal, and needs neither a lock nor an allocation.
 
 use super::authorizer::missing_permission;
 use super::guard::Gate;

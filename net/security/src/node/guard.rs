@@ -8,6 +8,10 @@
 //!
 //! The guard also records the listeners, principals and checksums that peers report. It uses them
 //! to detect configuration drift and to reject changes that would lock out a voter.
+//!
+//! With `quorate.plaintext.peers`, a controller listener accepts plaintext and TLS peers on the
+//! same port. A rolling migration to TLS needs this: the log stores only one address for each
+//! voter, so the quorum cannot move to a second port one node at a time.
 
 mod addresses;
 mod denials;

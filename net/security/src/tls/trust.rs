@@ -1,4 +1,10 @@
 //! Revalidates the peer certificate of an open connection after the trust store changes.
+//!
+//! Each connection keeps a fingerprint of the trust store that accepted it. When the fingerprint no
+//! longer matches, the peer's chain is verified again as of the time of the handshake. A listener
+//! does this before the connection's next request, or in its next sweep over all connections. The
+//! clients that a node creates share its certificates, and check before each write and after each
+//! read.
 
 use super::certificate::Details;
 use super::failures::explain;

@@ -1,4 +1,7 @@
 //! Committed consumer group offsets derived from the log.
+//!
+//! Offsets are control records, so they are as durable as other records, and snapshots and backups
+//! include them. A separate log, as in Kafka, would need its own replication and fsyncs.
 
 use quorate_format::{CommittedOffset, put_group_offset, take_group_offset};
 use std::collections::BTreeMap;

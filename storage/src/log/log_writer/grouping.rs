@@ -11,6 +11,8 @@
 //! While one group is in flight, batches are copied into the next and full blocks are checksummed,
 //! so the next write can start as soon as the disk is free. This is the writer's only copy of a
 //! batch. Three buffers are reused, so only an oversized batch allocates.
+//! `engine/node/tests/node/allocations.rs` checks that the path from append to fsync stays free of
+//! allocations.
 
 use super::{Entry, InFlight, LogWriter, Sent, Waiting};
 use crate::disk::Disk;

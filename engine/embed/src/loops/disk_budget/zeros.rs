@@ -2,7 +2,11 @@
 //!
 //! Writing into zero-filled blocks saves each write group a file system journal commit. But writing
 //! the zeros delays concurrent groups, in proportion to the log's growth. Zero-filling therefore
-//! pays off for small groups, and on a disk with spare capacity.
+//! pays off for small groups, and on a disk with spare capacity. A fixed threshold for the group
+//! size would suit only one kind of disk.
+//!
+//! Reusing deleted segments would avoid both costs, but recovery relies on finding only zeros after
+//! the end of the log.
 
 use super::delays::TimedGroup;
 use quorate_observe::clock::Clock;

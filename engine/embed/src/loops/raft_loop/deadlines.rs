@@ -1,4 +1,7 @@
 //! All deadlines of the raft loop, and its wait for the next event that concerns the member.
+//!
+//! One timer serves many iterations. The completion of a write concerns only the log writer, which
+//! then starts the fsync, so that wake-up does not touch the replica.
 
 use super::{Log, LoopError, RaftLoop};
 use quorate_net::connection_set::ConnectionSet;

@@ -9,9 +9,10 @@
 //! with a hold      | flush A+B |  | flush A+B |  | flush A+B |
 //! ```
 //!
-//! So each commit makes a [`Forecast`]: as many batches as it has answered will arrive again, well
-//! before the next commit would be due. While forecasts come true, the leader withholds new records
-//! from its disk and its followers until the expected batches are there.
+//! A fixed linger time would merge the two groups too, but would delay a lone client. Instead, each
+//! commit makes a [`Forecast`]: as many batches as it has answered will arrive again, well before
+//! the next commit would be due. While forecasts come true, the leader withholds new records from
+//! its disk and its followers until the expected batches are there.
 //!
 //! - A lone client never waits, because its own append fulfils the forecast.
 //! - Appends that do not depend on responses fail the forecasts, because they need a whole commit

@@ -1,5 +1,11 @@
 //! Serves fetches with a key prefix filter, which lists and watches use.
 //!
+//! A list or a watch is a series of Fetches, because a dedicated request would have to duplicate
+//! their permission checks, memory budget and pacing. The prefix travels in a tagged field, which
+//! older nodes ignore. The leader keeps no state between these Fetches. Instead, each response says
+//! how far the log was scanned, and each Fetch says from which offset its reader needs tombstones.
+//! The Fetch fails if a snapshot has dropped one of those.
+//!
 //! A filtered reader scans the log in slices until one contains a match or its wait time expires.
 //! Slices are filtered on a worker thread, except for short ones at the end of the log. A fixed
 //! number of slots limits the slices in flight. Other readers queue for a slot and hold no records

@@ -1,5 +1,8 @@
 //! An in-memory index from each live key's hash to the offset of its latest record.
 //!
+//! Every replica maintains the index, so that a new leader can check conditions immediately. It
+//! stores keyed 128-bit hashes rather than keys or values, so that each entry has a fixed size.
+//!
 //! A tombstone removes the key's entry, so lookups do not depend on when compaction runs. An undo
 //! log covers the most recent changes. It rolls them back after a truncation, or when a batch fails
 //! its conditions.

@@ -1,7 +1,12 @@
 //! Tracks the offset ranges that a key listing must read: those with a live value or a tombstone.
 //!
+//! A listing skips the ranges that contain only overwritten values. The client then reads on to the
+//! latest offset without skipping, so that it receives the records that replaced the skipped ones.
+//! An index by prefix would skip more, but would have to keep the keys in memory.
+//!
 //! Tombstones are needed because a listing may have read the deleted value as part of a range with
-//! a live one. Memory use is fixed, so the ranges get coarser as the needed records spread out.
+//! a live one. There are at most 4,096 ranges, so they get coarser as the needed records spread
+//! out.
 
 use quorate_raft::Offset;
 

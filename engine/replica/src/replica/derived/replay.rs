@@ -5,6 +5,9 @@
 //! surviving checkpoint, or else from the snapshot or the start of the log. The replay runs in
 //! bounded steps, using the in-memory tail where possible and disk reads otherwise. Until it
 //! finishes, `Replay::current` returns `None`.
+//!
+//! Every replica keeps this state, so that a new leader already knows the idempotent producers. An
+//! undo log could handle truncations too, but a restarted replica would still need the rebuild.
 
 use super::control_runs::ControlRuns;
 use crate::now::Now;

@@ -1,6 +1,7 @@
 //! Serves copies of this node's security files, and queues changes for the reloader thread.
 //!
-//! The connection holds back the response to a change until the change is written.
+//! The connection holds back the response to a change until the change is written. Its event loop
+//! keeps serving other connections in the meantime.
 
 use crate::node::change::{Change, user_changes};
 use crate::node::guard::Guard;
