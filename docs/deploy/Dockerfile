@@ -1,7 +1,7 @@
-# An image with the static program alone. Its build context is target/dist.
+# An image that contains only the static quorate binary. Its build context is target/dist.
 FROM scratch
 COPY quorate /quorate
-# A new volume at this path takes the owner from the image.
+# A new volume inherits the owner of this directory, so the unprivileged user can write to it.
 COPY --chown=65532:65532 empty /var/lib/quorate
 USER 65532:65532
 ENTRYPOINT ["/quorate"]

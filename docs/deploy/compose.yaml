@@ -1,5 +1,5 @@
-# Three voters on one machine, each with a volume. README.md shows how to build the image.
-# Other containers connect to quorate-1:9092, and programs on the host to 127.0.0.1:9092.
+# Runs three voters on one machine, without TLS or logins. README.md shows how to build the image.
+# Other containers connect to quorate-1:9092, and applications on the host to 127.0.0.1:9092.
 name: quorate
 
 x-node: &node
@@ -11,8 +11,8 @@ x-node: &node
   restart: unless-stopped
 
 x-environment: &environment
-  # A Kafka client goes on to the address that a node advertises. The host and the containers know
-  # a node under different addresses, so each of them has a listener.
+  # After its first request, a Kafka client connects to the addresses that the nodes advertise.
+  # Containers and the host reach a node at different addresses, so they need separate listeners.
   QUORATE_LISTENERS: CLIENT://:9092,HOST://:9094,CONTROLLER://:9093
   QUORATE_ADMIN_LISTENER: ":9644"
 

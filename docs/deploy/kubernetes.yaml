@@ -1,4 +1,5 @@
-# Three voters in the namespace quorate. Set the image: see README.md.
+# Runs three voters in the namespace quorate, without TLS or logins.
+# Before you apply this file, set the image as README.md describes.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -11,7 +12,7 @@ metadata:
   namespace: quorate
 spec:
   clusterIP: None
-  # A voter is ready after an election, and an election needs the names of the other voters.
+  # Voters become ready only after an election, so their DNS names must resolve before they are ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: quorate
@@ -39,9 +40,9 @@ metadata:
 spec:
   serviceName: quorate
   replicas: 3
-  # The first voter cannot become ready alone.
+  # Start all pods at once, because the first voter cannot become ready without the others.
   podManagementPolicy: Parallel
-  # With Parallel, a rolling update may take a second voter while one is down.
+  # With Parallel, a rolling update could stop a second voter while one is already down.
   updateStrategy:
     type: OnDelete
   selector:
