@@ -6,19 +6,19 @@ use std::fs;
 use std::process::Command;
 use yaml_rust2::{Yaml, YamlLoader};
 
-fn text(value: &Yaml) -> &str {
+pub fn text(value: &Yaml) -> &str {
     value.as_str().expect("a text")
 }
 
 /// Looks up a key in a YAML mapping, including the mapping that `<<` merges into it.
-fn get<'a>(mapping: &'a Yaml, key: &str) -> &'a Yaml {
+pub fn get<'a>(mapping: &'a Yaml, key: &str) -> &'a Yaml {
     match &mapping[key] {
         Yaml::BadValue => &mapping["<<"][key],
         value => value,
     }
 }
 
-fn entries(mapping: &Yaml) -> Vec<(&str, &Yaml)> {
+pub fn entries(mapping: &Yaml) -> Vec<(&str, &Yaml)> {
     let all = mapping.as_hash().expect("a mapping").iter();
     let merged = all.flat_map(|(key, value)| match text(key) {
         "<<" => entries(value),

@@ -313,7 +313,11 @@ pub fn systemd_understands_the_unit() -> TestResult {
     if tool.is_err() {
         return skip("systemd-analyze is not here");
     }
-    for name in ["quorate", "quorate-etcd"] {
+    for (name, drop_in) in [
+        ("quorate", None),
+        ("quorate", Some("quorate-secured.conf")),
+        ("quorate-etcd", None),
+    ] {
         let file = format!("{name}.service");
         let dir = scratch_dir();
         let unit = fs::read_to_string(deploy(&file)).expect("the unit");
@@ -321,6 +325,12 @@ pub fn systemd_understands_the_unit() -> TestResult {
         assert_ne!(installed, unit);
         let path = dir.path().join(&file);
         fs::write(&path, installed).expect("a unit");
+        if let Some(drop_in) = drop_in {
+            let drop_ins = dir.path().join(format!("{file}.d"));
+            fs::create_dir(&drop_ins)?;
+            let text = fs::read_to_string(deploy(drop_in))?.replace("/usr/bin/quorate", QUORATE);
+            fs::write(drop_ins.join(drop_in), text)?;
+        }
         let mut verify = Command::new("systemd-analyze");
         verify.args(["verify", "--man=no"]).arg(&path);
         let verified = run(verify, "", WAIT_LIMIT);

@@ -1,5 +1,5 @@
-//! Checks that docs/deploy/kubernetes.yaml matches the Kubernetes schemas, and that the commands of
-//! its pods form a quorum.
+//! Checks that the manifests in docs/deploy match the Kubernetes schemas, and that the pods of
+//! kubernetes.yaml form a quorum.
 
 use crate::common::{QUORATE, Started, TestResult, get, scratch_dir, skip};
 use crate::host::hosts_deploy::{deploy, filter};
@@ -9,13 +9,32 @@ use std::process::Command;
 use yaml_rust2::{Yaml, YamlLoader};
 
 pub fn the_example_fits_the_schemas() -> TestResult {
+    check_schemas("kubernetes.yaml")
+}
+
+pub fn the_secured_example_fits_the_schemas() -> TestResult {
+    check_schemas("kubernetes-secured.yaml")
+}
+
+/// The secured manifest is a copy, so it must keep everything that is checked in the basic one.
+pub fn the_secured_example_only_adds_to_the_basic_one() -> TestResult {
+    let basic = fs::read_to_string(deploy("kubernetes.yaml"))?;
+    let secured = fs::read_to_string(deploy("kubernetes-secured.yaml"))?;
+    let mut remaining = secured.lines();
+    for line in basic.lines().filter(|line| !line.starts_with('#')) {
+        assert!(remaining.any(|other| other == line), "missing: {line}");
+    }
+    Ok(())
+}
+
+fn check_schemas(name: &str) -> TestResult {
     let validate = |path: &Path| {
         Command::new("kubernetes-validate")
             .arg("--strict")
             .arg(path)
             .output()
     };
-    let example = deploy("kubernetes.yaml");
+    let example = deploy(name);
     let Ok(checked) = validate(&example) else {
         return skip("kubernetes-validate is not here");
     };

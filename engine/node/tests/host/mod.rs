@@ -23,6 +23,7 @@ mod limited;
 mod mounted_log;
 mod packages;
 mod readme;
+mod secured_examples;
 mod supervised;
 
 use crate::common::TestResult;
@@ -85,6 +86,8 @@ pub fn all() -> Vec<Trial> {
         interrupted_calls::interrupted_calls_are_made_again_and_the_disk_is_no_failed_one,
         journal::followers_commit_while_the_journal_of_the_leader_stands_still,
         kubernetes::the_example_fits_the_schemas,
+        kubernetes::the_secured_example_fits_the_schemas,
+        kubernetes::the_secured_example_only_adds_to_the_basic_one,
         kubernetes::the_pods_of_the_example_form_a_quorum_and_keep_their_records,
         mounted_log::a_log_under_a_mounted_tmpfs_is_refused,
         mounted_log::a_mount_without_barriers_gets_one_warning,
@@ -94,6 +97,9 @@ pub fn all() -> Vec<Trial> {
         packages::the_debian_package_of_etcd_installs_serves_and_keeps_the_data,
         packages::the_static_etcd_serves_without_any_library,
         readme::the_commands_of_the_readme_work_in_their_order,
+        secured_examples::systemd_serves_a_user_and_refuses_anonymous_clients,
+        secured_examples::compose_serves_a_user_and_refuses_anonymous_clients,
+        secured_examples::kubernetes_serves_a_user_and_refuses_anonymous_clients,
         supervised::the_watchdog_is_fed_only_while_the_raft_loop_turns,
         supervised::sigterm_ends_a_node_that_opens_its_log_also_as_process_1,
         supervised::idle_loops_do_not_count_as_iowait,
