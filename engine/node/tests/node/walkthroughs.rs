@@ -5,18 +5,17 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
+mod existing;
 mod keys;
 mod security;
-mod set_up;
 
 use super::pages::{Block, Page, pages};
 use crate::common::{
-    QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, get, quorate, read_all, run, wait_for,
+    QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, get, read_all, run, wait_for,
 };
 use quorate_testbed::{Cluster, Process, needs_any_file_system};
 use rustix::process::{Signal, getgid, getuid};
 use serde_json::Value;
-use set_up::set_up_fixed;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -25,6 +24,17 @@ use std::process::Command;
 use std::sync::Arc;
 use std::thread;
 
+const SETUP: &str = "docs/setup.md";
+const VOTERS: &str = "docs/voters.md";
+const REPAIR: &str = "docs/repair.md";
+const MAINTENANCE: &str = "docs/maintenance.md";
+const BACKUP: &str = "docs/backup.md";
+const RETENTION: &str = "docs/retention.md";
+const SECURITY: &str = "docs/security.md";
+const ROLLOUT: &str = "docs/security-rollout.md";
+const FILES: &str = "docs/security-files.md";
+const EXISTING: &str = "docs/existing-installations.md";
+
 /// The pages and sections whose shell blocks these tests run.
 const RUN: &[(&str, &str)] = &[
     // tests/host/readme.rs also runs them in their order, on the default ports.
@@ -32,24 +42,37 @@ const RUN: &[(&str, &str)] = &[
     ("README.md", "Quick start"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
-    ("docs/setup.md", "Set up a quorum"),
-    ("docs/setup.md", "Add a node"),
-    ("docs/setup.md", "Set up a quorum from files"),
-    ("docs/setup.md", "Set up fixed voters"),
-    ("docs/voters.md", "Change the voters"),
-    ("docs/voters.md", "Grow to five voters"),
-    ("docs/voters.md", "Replace a dead machine"),
-    ("docs/voters.md", "Move to new hosts"),
-    ("docs/repair.md", "If the majority is lost for good"),
-    ("docs/repair.md", "Formatting: when it is safe"),
-    ("docs/maintenance.md", "Restart and upgrade"),
-    ("docs/maintenance.md", "Move the leader"),
-    ("docs/backup.md", "Backup and restore"),
-    ("docs/retention.md", "Disk space"),
-    ("docs/security.md", "Set up a secured quorum"),
-    ("docs/security.md", "Secure a running quorum"),
-    ("docs/security.md", "Switch to the log"),
-    ("docs/security-files.md", "A missing file, and a new disk"),
+    (SETUP, "Set up a quorum"),
+    (VOTERS, "Replace a lost disk"),
+    (VOTERS, "Add a node"),
+    (VOTERS, "Replace a dead machine"),
+    (VOTERS, "Grow to five voters"),
+    (VOTERS, "Move to new hosts"),
+    (REPAIR, "Check a log offline"),
+    (REPAIR, "Formatting: when it is safe"),
+    (REPAIR, "If the majority is lost for good"),
+    (REPAIR, "Two histories"),
+    (MAINTENANCE, "Restart and upgrade"),
+    (MAINTENANCE, "Move the leader"),
+    (BACKUP, "Save a backup"),
+    (BACKUP, "Restore a backup"),
+    (BACKUP, "A secured quorum"),
+    (RETENTION, "Disk space"),
+    (SECURITY, "Set up a secured quorum"),
+    (SECURITY, "Change users and ACLs"),
+    (SECURITY, "Add a node to a secured quorum"),
+    (SECURITY, "Move the leader of a secured quorum"),
+    (SECURITY, "Renew a certificate"),
+    (SECURITY, "Reset a lost administrator password"),
+    (ROLLOUT, "Secure a running quorum"),
+    (FILES, "Switch to the log"),
+    (FILES, "A missing file, and a new disk"),
+    (EXISTING, "Set up a quorum from files"),
+    (EXISTING, "Set up static voters"),
+    (EXISTING, "Move static voters into the log"),
+    (EXISTING, "Restore a backup with `quorate format`"),
+    (EXISTING, "Repair a node"),
+    (EXISTING, "Recover from the loss of a majority"),
 ];
 
 const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
@@ -179,6 +202,14 @@ fn blocks(page: &str, section: &str) -> Vec<Block> {
     blocks
 }
 
+/// Returns the code of a section's blocks. Panics unless there are exactly `N`, so that a block
+/// cannot be added to a page without being added to its test.
+fn steps<const N: usize>(page: &str, section: &str) -> [String; N] {
+    let blocks = blocks(page, section);
+    assert_eq!(blocks.len(), N, "blocks of {section:?} in {page}");
+    std::array::from_fn(|index| blocks[index].code.clone())
+}
+
 /// A simulated host for documented commands. It has a working directory, `quorate` on its `PATH`,
 /// and servers that run in the background.
 struct Machine {
@@ -279,6 +310,50 @@ impl Machine {
         }
     }
 
+    /// Stops the server, starts it with `start`, and waits until it is ready.
+    fn restart(&mut self, start: &str) {
+        self.stop();
+        self.run(start);
+        self.wait_until_ready();
+    }
+
+    fn wait_until_ready(&mut self) {
+        self.run_until_done("curl -fs http://127.0.0.1:9644/readyz");
+    }
+
+    /// Repeats the command `describe` until it lists all of `ids` as observers.
+    fn wait_for_observers(&mut self, describe: &str, ids: &[i64]) {
+        let command = format!("{} --json || true", describe.trim_end());
+        wait_for("the observers are listed", || {
+            let described: Value = serde_json::from_str(&self.run(&command)).ok()?;
+            let observers = described["observers"].as_array()?;
+            let is_listed = |id: &i64| observers.iter().any(|node| node["id"] == *id);
+            ids.iter().all(is_listed).then_some(())
+        });
+    }
+
+    /// Runs a reassignment, and checks that it ends with `voters`. Retries the command, because
+    /// the leader refuses it just after an election.
+    fn reassign(&mut self, command: &str, voters: &str) {
+        let printed = self.run_until_done(command);
+        let last_line = format!("voters {voters}   no reassignment\n");
+        assert!(printed.ends_with(&last_line), "{printed}");
+    }
+
+    /// Writes a documented file, with this machine's addresses and paths.
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.dir.join(name), self.localize(text)).expect(name);
+    }
+
+    /// Copies files from this machine into the working directory of `other`.
+    fn send(&self, other: &Self, names: &[&str]) {
+        for name in names {
+            let path = self.dir.join(name);
+            let target = other.dir.join(path.file_name().expect("a file name"));
+            fs::copy(path, target).expect(name);
+        }
+    }
+
     /// Kills the machine's servers and deletes their identity and their log.
     fn lose_disk(&mut self) {
         self.servers.clear();
@@ -364,24 +439,34 @@ fn machines(cluster: &Arc<Cluster>, count: usize) -> Vec<Machine> {
             ("://10.0.0.1", format!("://{own}")),
             ("--id 1 ", format!("--id {id} ")),
             ("--listen one.example", format!("--listen {own}")),
-            ("node.id=4", format!("node.id={id}")),
-            ("://10.0.0.4", format!("://{own}")),
-            ("four.example", own.clone()),
+            ("cp one.example", format!("cp {own}")),
+            ("--id 4 --dir", format!("--id {id} --dir")),
+            (
+                "--listen four.example",
+                format!("--listen-peers {own}:9093 --listen {own}"),
+            ),
             // These paths and addresses are local to each machine.
             ("127.0.0.1:9644", format!("{own}:{}", base + 150)),
             ("/etc/quorate", dir.join("etc").display().to_string()),
             ("/var/lib/quorate", dir.join("var").display().to_string()),
-            ("BACKUP", dir.join("../backup").display().to_string()),
+            ("/var/backups", dir.display().to_string()),
             ("quorate:quorate", user),
             // These replacements are the same on all machines.
             ("one.example", address(1)),
             ("two.example", address(2)),
             ("three.example", address(3)),
+            ("four.example", address(4)),
             (":9092", format!(":{base}")),
             (":9093", format!(":{}", base + 100)),
             (":9094", format!(":{}", base + 120)),
         ];
-        Machine::new(cluster, &name, &here)
+        let mut machine = Machine::new(cluster, &name, &here);
+        let is_any = needs_any_file_system(&dir).to_string();
+        machine.variables = vec![
+            ("QUORATE_LOG_DIRS_ANY_FILE_SYSTEM", is_any),
+            ("QUORATE_ADMIN_LISTENER", machine.localize("127.0.0.1:9644")),
+        ];
+        machine
     };
     (1..=count).map(machine).collect()
 }
@@ -395,220 +480,107 @@ fn run_on_all(machines: &mut [Machine], code: &str) {
     });
 }
 
-/// Writes the configuration of a machine.
-fn configure(machine: &Machine, config: &Block) {
-    let admin = "\nadmin.listener=127.0.0.1:9644\n";
-    let mut text = machine.localize(&(config.code.clone() + admin));
-    if needs_any_file_system(&machine.dir) {
-        text += "log.dirs.any.file.system=true\n";
-    }
-    fs::write(machine.dir.join("etc/server.properties"), text).expect("a configuration");
+/// Runs "Set up a quorum" on three machines, and returns the command that starts a voter.
+fn set_up(voters: &mut [Machine]) -> String {
+    let [start, use_it] = steps(SETUP, "Set up a quorum");
+    run_on_all(voters, &start);
+    voters.iter_mut().for_each(Machine::wait_until_ready);
+    assert!(voters[0].run(&use_it).contains("leader"));
+    start
 }
 
-#[test]
-fn the_operations_page_sets_up_restores_and_repairs_a_quorum() -> TestResult {
-    let cluster = Arc::new(cluster()?);
-    let mut machines = machines(&cluster, 3);
-    let describe = set_up_fixed(&mut machines);
-
-    let [ready] = &blocks("docs/maintenance.md", "Restart and upgrade")[..] else {
-        panic!("a wait until the node is ready");
-    };
-    run_on_all(&mut machines, &ready.code);
-    let [transfer] = &blocks("docs/maintenance.md", "Move the leader")[..] else {
-        panic!("a transfer");
-    };
-    machines[0].run_until_done(&transfer.code);
-
-    let bootstrap = machines[0].localize("one.example:9092,two.example:9092,three.example:9092");
-    let append = ["append", "--bootstrap-server", &bootstrap];
-    let lines: String = (0..200).map(|n| format!("record {n}\n")).collect();
-    quorate(&append, &lines, WAIT_LIMIT).expect_success();
-    let before = read_all(&bootstrap);
-    let describe_json = describe.trim_end().to_owned() + " --json";
-    wait_for("all voters have the records", || {
-        let described: Value = serde_json::from_str(&machines[0].run(&describe_json)).ok()?;
-        let end = described["high_watermark"].as_i64()?;
-        let mut voters = described["voters"].as_array()?.iter();
-        let has_all = |voter: &Value| voter["log_end_offset"].as_i64() >= Some(end);
-        voters.all(has_all).then_some(())
-    });
-
-    let [back_up, restore, _] = &blocks("docs/backup.md", "Backup and restore")[..] else {
-        panic!("a backup and a restore");
-    };
-    let printed = machines[0].run(&back_up.code);
+/// Runs "Save a backup" on `workstation`, and copies the backup to `voters`.
+fn save_backup(workstation: &mut Machine, voters: &[Machine]) {
+    let [save, inspect] = steps(BACKUP, "Save a backup");
+    workstation.run(&save);
+    let printed = workstation.run(&inspect);
     assert!(printed.contains(": sound, "), "{printed}");
-    machines.iter_mut().for_each(Machine::lose_disk);
-    run_on_all(&mut machines, &restore.code);
-    run_on_all(&mut machines, SERVE);
-    machines[0].run_until_done(&describe);
-    assert_eq!(read_all(&bootstrap), before);
-    quorate(&append, "one more\n", WAIT_LIMIT).expect_success();
+    for voter in voters {
+        workstation.send(voter, &["quorum.backup"]);
+    }
+}
 
-    let [format_again] = &blocks("docs/repair.md", "Formatting: when it is safe")[..] else {
-        panic!("a voter that is formatted again");
-    };
-    machines[2].stop();
-    let printed = machines[2].run(&format_again.code);
-    assert!(printed.contains("formatted for node 3"), "{printed}");
+/// Reads the key that "Set up a quorum" writes.
+const GET: &str = "quorate get color --bootstrap-server one.example:9092";
+
+#[test]
+fn the_task_pages_maintain_restore_and_recover_a_quorum() -> TestResult {
+    let cluster = Arc::new(cluster()?);
+    let mut voters = machines(&cluster, 4);
+    let mut workstation = voters.remove(3);
+    set_up(&mut voters);
+
+    let [describe, ready] = steps(MAINTENANCE, "Restart and upgrade");
+    workstation.run(&describe);
+    run_on_all(&mut voters, &ready);
+    let [transfer] = steps(MAINTENANCE, "Move the leader");
+    workstation.run_until_done(&transfer);
+    let [policy] = steps(RETENTION, "Disk space");
+    let printed = workstation.run_until_done(&policy);
+    assert!(printed.contains("cleanup.policy=compact"), "{printed}");
+
+    save_backup(&mut workstation, &voters);
+    let [move_aside, restore, describe] = steps(BACKUP, "Restore a backup");
+    voters.iter_mut().for_each(Machine::stop);
+    run_on_all(&mut voters, &move_aside);
+    run_on_all(&mut voters, &restore);
+    voters.iter_mut().for_each(Machine::wait_until_ready);
+    workstation.run(&describe);
+    assert_eq!(workstation.run_until_done(GET), "blue");
+
+    let [recover, move_aside, start, describe, reassign] =
+        steps(REPAIR, "If the majority is lost for good");
+    voters.iter_mut().for_each(Machine::stop);
+    let printed = voters[0].run(&recover);
+    assert!(
+        printed.contains("node 1 is the only voter now"),
+        "{printed}"
+    );
+    run_on_all(&mut voters[1..], &move_aside);
+    run_on_all(&mut voters, &start);
+    workstation.wait_for_observers(&describe, &[2, 3]);
+    workstation.reassign(&reassign, "1,2,3");
+    assert_eq!(workstation.run_until_done(GET), "blue");
     Ok(())
 }
 
-/// The documented command that starts a formatted node.
-const SERVE: &str = "quorate server --config /etc/quorate/server.properties\n";
-
-/// Runs `quorate quorum describe --json` against `address`. Returns `None` if it fails.
-fn described(machine: &mut Machine, address: &str) -> Option<Value> {
-    let command = format!("quorate quorum describe --bootstrap-server {address} --json || true");
-    serde_json::from_str(&machine.run(&command)).ok()
-}
-
-fn ids_of(described: &Value, group: &str) -> Vec<i64> {
-    let replicas = described[group].as_array().into_iter().flatten();
-    replicas.filter_map(|one| one["id"].as_i64()).collect()
-}
-
-/// Conformance 258. Upgrades fixed voters, replaces all the original machines, and finally recovers
-/// the quorum from a single survivor.
+/// Conformance 258. Replaces a disk, grows the quorum, and then replaces all original machines.
 #[test]
 fn the_operations_page_changes_the_voters() -> TestResult {
     let cluster = Arc::new(cluster()?);
-    let mut machines = machines(&cluster, 6);
-    let address = |id: usize| format!("127.0.0.{id}:{}", cluster.base_port());
-    set_up_fixed(&mut machines[..3]);
-    let bootstrap = (1..=6).map(address).collect::<Vec<_>>().join(",");
-    let append = ["append", "--bootstrap-server", &bootstrap];
-    let lines: String = (0..100).map(|n| format!("record {n}\n")).collect();
-    quorate(&append, &lines, WAIT_LIMIT).expect_success();
+    let mut nodes = machines(&cluster, 7);
+    let mut workstation = nodes.remove(6);
+    set_up(&mut nodes[..3]);
 
-    let [upgrade, servers] = &blocks("docs/voters.md", "Change the voters")[..] else {
-        panic!("an upgrade, and the line that replaces the list of voters");
-    };
-    assert_eq!(machines[0].run_until_done(&upgrade.code), "voters 1,2,3\n");
-    let path = machines[1].dir.join("etc/server.properties");
-    let config = fs::read_to_string(&path)?;
-    let line = config
-        .lines()
-        .find(|line| line.starts_with("controller.quorum.voters="));
-    let line = line.expect("fixed voters");
-    fs::write(
-        &path,
-        config.replace(line, machines[1].localize(&servers.code).trim_end()),
-    )?;
-    machines[1].stop();
-    machines[1].run(SERVE);
+    let [describe, move_aside] = steps(REPAIR, "Formatting: when it is safe");
+    let [verify] = steps(REPAIR, "Check a log offline");
+    workstation.run(&describe);
+    nodes[2].stop();
+    nodes[2].run(&verify);
+    let [dump] = steps(REPAIR, "Two histories");
+    nodes[2].run(&dump);
+    nodes[2].run(&move_aside);
+    let [start, describe, reassign] = steps(VOTERS, "Replace a lost disk");
+    nodes[2].run(&start);
+    workstation.wait_for_observers(&describe, &[3]);
+    workstation.reassign(&reassign, "1,2,3");
 
-    let [config, join, grow] = &blocks("docs/voters.md", "Grow to five voters")[..] else {
-        panic!("a configuration, a node that joins, and a reassignment");
-    };
-    for machine in &machines[3..] {
-        configure(machine, config);
-    }
-    let wait_for_observers = |machine: &mut Machine, from: usize, wanted: &[i64]| {
-        wait_for("the new nodes fetch", || {
-            let described = described(machine, &address(from))?;
-            let observers = ids_of(&described, "observers");
-            wanted.iter().all(|id| observers.contains(id)).then_some(())
-        });
-    };
-    run_on_all(&mut machines[3..5], &join.code);
-    wait_for_observers(&mut machines[0], 1, &[4, 5]);
-    let printed = machines[0].run(&grow.code);
-    assert!(
-        printed.ends_with("voters 1,2,3,4,5   no reassignment\n"),
-        "{printed}"
-    );
+    let [join, describe] = steps(VOTERS, "Add a node");
+    run_on_all(&mut nodes[3..], &join);
+    workstation.wait_for_observers(&describe, &[4, 5, 6]);
+    let [grow] = steps(VOTERS, "Grow to five voters");
+    workstation.reassign(&grow, "1,2,3,4,5");
 
-    let [replace] = &blocks("docs/voters.md", "Replace a dead machine")[..] else {
-        panic!("a reassignment");
-    };
-    machines[2].lose_disk();
-    machines[5].run(&join.code);
-    wait_for_observers(&mut machines[0], 1, &[6]);
-    let printed = machines[0].run(&replace.code);
-    assert!(
-        printed.ends_with("voters 1,2,4,5,6   no reassignment\n"),
-        "{printed}"
-    );
+    // Return to three voters, which is where the next example starts.
+    workstation.reassign(&reassign, "1,2,3");
+    nodes[2].lose_disk();
+    let [replace] = steps(VOTERS, "Replace a dead machine");
+    workstation.reassign(&replace, "1,2,4");
 
-    // Node 5 loses only its disk, so the reassignment lists the same ids again.
-    machines[4].lose_disk();
-    machines[4].run(&join.code);
-    wait_for_observers(&mut machines[0], 1, &[5]);
-    let printed = machines[0].run(&replace.code);
-    assert!(
-        printed.ends_with("voters 1,2,4,5,6   no reassignment\n"),
-        "{printed}"
-    );
-
-    let [leave] = &blocks("docs/voters.md", "Move to new hosts")[..] else {
-        panic!("a reassignment");
-    };
-    let printed = machines[0].run(&leave.code);
-    assert!(
-        printed.ends_with("voters 4,5,6   no reassignment\n"),
-        "{printed}"
-    );
-    machines[0].stop();
-    machines[1].stop();
-    quorate(&append, "one more\n", WAIT_LIMIT).expect_success();
-    let before = read_all(&address(4));
-    assert_eq!(before.len(), 101);
-
-    let [recover] = &blocks("docs/repair.md", "If the majority is lost for good")[..] else {
-        panic!("a recovery");
-    };
-    wait_for("4 has all records", || {
-        let described = described(&mut machines[3], &address(4))?;
-        let voters = described["voters"].as_array()?;
-        voters.iter().all(|voter| voter["lag"] == 0).then_some(())
-    });
-    machines[4].lose_disk();
-    machines[5].lose_disk();
-    machines[3].stop();
-    let printed = machines[3].run(&recover.code);
-    assert!(
-        printed.contains("node 4 is the only voter now"),
-        "{printed}"
-    );
-    machines[3].run(SERVE);
-    // The original bootstrap servers no longer exist.
-    let path = machines[4].dir.join("etc/server.properties");
-    let servers = machines[4].localize(&servers.code);
-    let this = format!(
-        "controller.quorum.bootstrap.servers=127.0.0.4:{}\n",
-        cluster.base_port() + 100
-    );
-    fs::write(&path, fs::read_to_string(&path)?.replace(&servers, &this))?;
-    machines[4].run(&join.code);
-    wait_for_observers(&mut machines[3], 4, &[5]);
-    let add = format!(
-        "quorate quorum add-voter --bootstrap-server {} --id 5\n",
-        address(4)
-    );
-    assert_eq!(machines[3].run(&add), "voters 4,5\n");
-    assert_eq!(read_all(&address(4)), before);
-
-    let [policy] = &blocks("docs/retention.md", "Disk space")[..] else {
-        panic!("a policy");
-    };
-    let of_four = |code: &str| code.replace("one.example", "four.example");
-    let printed = machines[3].run(&of_four(&policy.code));
-    assert!(printed.contains("cleanup.policy=compact"), "{printed}");
-    let [back_up, _, begin] = &blocks("docs/backup.md", "Backup and restore")[..] else {
-        panic!("a backup, and two ways to restore it");
-    };
-    machines[3].run(&of_four(&back_up.code));
-    machines[4].stop();
-    machines[3].lose_disk();
-    let printed = machines[3].run(&begin.code);
-    assert!(printed.contains("formatted for node 4"), "{printed}");
-    machines[3].run(SERVE);
-    machines[3].run_until_done(&format!(
-        "quorate quorum describe --bootstrap-server {}",
-        address(4)
-    ));
-    assert_eq!(read_all(&address(4)), before);
+    let [move_away] = steps(VOTERS, "Move to new hosts");
+    workstation.reassign(&move_away, "4,5,6");
+    nodes[..2].iter_mut().for_each(Machine::stop);
+    let from_four = GET.replace("one.example", "four.example");
+    assert_eq!(workstation.run_until_done(&from_four), "blue");
     Ok(())
 }

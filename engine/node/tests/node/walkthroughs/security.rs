@@ -1,75 +1,12 @@
-//! Runs the procedures of docs/security.md, which secure a new quorum and a running one.
+//! Runs the procedures that secure a new quorum or a running one, and that operate it afterwards.
 
-use super::set_up::{first_config, set_up};
+use super::existing::configure;
 use super::*;
 
-const SECURITY: &str = "docs/security.md";
-const FILES: &str = "docs/security-files.md";
-const PASSWORD: &str = "a long password";
+const SET_UP: &str = "Set up a secured quorum";
 
-/// Creates the certificates and the first user as documented, and copies them to all machines.
-fn distribute(machines: &mut [Machine]) -> TestResult {
-    let section = blocks(SECURITY, "Set up a secured quorum");
-    let [certs, first_user, ..] = &section[..] else {
-        panic!("certificates and a user");
-    };
-    fs::write(machines[0].dir.join("password.txt"), PASSWORD)?;
-    machines[0].run(&certs.code);
-    machines[0].run(&first_user.code);
-    let made = machines[0].dir.clone();
-    for (number, machine) in (1..).zip(machines) {
-        let own = format!("certs/127.0.0.{number}.pem");
-        let etc = machine.dir.join("etc");
-        fs::copy(made.join(own), etc.join("node.pem"))?;
-        fs::copy(made.join("certs/ca.pem"), etc.join("ca.pem"))?;
-        fs::copy(made.join("users.txt"), machine.dir.join("var/users.txt"))?;
-        let password = ("\"PASSWORD\"".to_owned(), format!("\"{PASSWORD}\""));
-        machine.here.push(password);
-    }
-    Ok(())
-}
-
-#[test]
-fn the_security_page_leads_to_a_secured_quorum() -> TestResult {
-    let cluster = Arc::new(cluster()?);
-    let mut machines = machines(&cluster, 3);
-    let section = blocks(SECURITY, "Set up a secured quorum");
-    let [_, _, security, admin, users] = &section[..] else {
-        panic!("certificates, a user, two files with settings, and further users");
-    };
-    distribute(&mut machines)?;
-    let mut config = first_config();
-    config.code = format!("{}\n{}", config.code, security.code);
-    for machine in &machines {
-        configure(machine, &config);
-    }
-    let settings = machines[0].localize(&admin.code);
-    fs::write(machines[0].dir.join("admin.properties"), &settings)?;
-    set_up(&mut machines, "--command-config admin.properties");
-    let changed = machines[0].run(&users.code);
-    assert_eq!(changed.matches("changed node").count(), 6, "{changed}");
-
-    let settings = settings.replace("\"admin\"", "\"alice\"");
-    fs::write(machines[0].dir.join("alice.properties"), settings)?;
-    let as_alice = "--bootstrap-server one.example:9092 --command-config alice.properties";
-    machines[0].run(&format!("echo hello | quorate append {as_alice}"));
-    let read = machines[0].run(&format!("quorate tail {as_alice}"));
-    assert!(read.contains("hello"), "{read}");
-    let refused = machines[0].run(&format!("! quorate quorum describe {as_alice} 2>&1"));
-    assert!(
-        refused.contains("CLUSTER_AUTHORIZATION_FAILED"),
-        "{refused}"
-    );
-
-    let users = |machine: &Machine| machine.dir.join("var/users.txt");
-    fs::remove_file(users(&machines[0]))?;
-    machines[0].run(&blocks(FILES, "A missing file, and a new disk")[0].code);
-    assert_eq!(
-        fs::read(users(&machines[0]))?,
-        fs::read(users(&machines[1]))?
-    );
-    Ok(())
-}
+/// The path of `/etc/quorate/security.properties` inside a machine's directory.
+const SETTINGS: &str = "etc/security.properties";
 
 /// Returns `config` with `lines` added. They replace existing lines with the same key.
 fn with_lines(config: &str, lines: &str) -> String {
@@ -81,58 +18,171 @@ fn with_lines(config: &str, lines: &str) -> String {
         .collect()
 }
 
+/// Creates the certificates, the first user and the client settings on `workstation`. Installs the
+/// files of each voter, with `settings` as its `security.properties`.
+fn distribute(workstation: &mut Machine, voters: &mut [Machine], settings: &str) {
+    let [create, _, install, _, admin, _] = steps(SECURITY, SET_UP);
+    workstation.run(&create);
+    workstation.write("admin.properties", &admin);
+    let alice = admin.replace("admin", "alice").replace("ADMIN", "ALICE");
+    workstation.write("alice.properties", &alice);
+    for (id, voter) in (1..).zip(voters) {
+        let certificate = format!("certs/127.0.0.{id}.pem");
+        workstation.send(voter, &["users.txt", "certs/ca.pem", certificate.as_str()]);
+        voter.write("security.properties", settings);
+        voter.run(&install);
+    }
+}
+
+/// Saves a backup, and restores it on disks that have no `users.txt`.
+fn restore_on_new_disks(workstation: &mut Machine, voters: &mut [Machine]) {
+    let [save, restore, review] = steps(BACKUP, "A secured quorum");
+    workstation.run(&save);
+    for voter in &mut *voters {
+        voter.stop();
+        fs::remove_dir_all(voter.dir.join("var")).expect("a data directory");
+        workstation.send(voter, &["quorum.backup"]);
+    }
+    run_on_all(voters, &restore);
+    voters.iter_mut().for_each(Machine::wait_until_ready);
+    let printed = workstation.run(&review);
+    assert!(printed.contains("User:alice"), "{printed}");
+}
+
+/// Replaces node 3 with node 4, and removes its machine from `nodes`.
+fn replace_voter(workstation: &mut Machine, nodes: &mut Vec<Machine>, settings: &str) {
+    let [
+        grant,
+        install,
+        join,
+        describe,
+        reassign,
+        super_users,
+        start,
+        revoke,
+    ] = steps(SECURITY, "Add a node to a secured quorum");
+    nodes.remove(2).stop();
+    workstation.run(&grant);
+    let new = &mut nodes[2];
+    workstation.send(new, &["acls.txt", "certs/ca.pem", "certs/127.0.0.4.pem"]);
+    new.write("security.properties", settings);
+    new.run(&install);
+    new.run(&join);
+    workstation.wait_for_observers(&describe, &[4]);
+    workstation.reassign(&reassign, "1,2,4");
+    for node in nodes {
+        node.write(SETTINGS, &with_lines(settings, &super_users));
+        node.restart(&start);
+    }
+    workstation.run_until_done(&revoke);
+}
+
+#[test]
+fn the_security_page_sets_up_restores_and_changes_a_secured_quorum() -> TestResult {
+    let cluster = Arc::new(cluster()?);
+    let mut nodes = machines(&cluster, 5);
+    let mut workstation = nodes.remove(4);
+    let [_, settings, _, start, admin, describe] = steps(SECURITY, SET_UP);
+    distribute(&mut workstation, &mut nodes[..3], &settings);
+    run_on_all(&mut nodes[..3], &start);
+    nodes[..3].iter_mut().for_each(Machine::wait_until_ready);
+    workstation.run(&describe);
+
+    let [add, put, list, remove] = steps(SECURITY, "Change users and ACLs");
+    workstation.run(&add);
+    workstation.run_until_done(&put);
+    let as_alice = describe.trim_end().replace("admin", "alice");
+    let refused = workstation.run(&format!("! {as_alice} 2>&1"));
+    assert!(
+        refused.contains("CLUSTER_AUTHORIZATION_FAILED"),
+        "{refused}"
+    );
+
+    restore_on_new_disks(&mut workstation, &mut nodes[..3]);
+
+    // The rolling restart in `replace_voter` shows that the new certificate works.
+    let [renew, install] = steps(SECURITY, "Renew a certificate");
+    workstation.run(&renew);
+    workstation.send(&nodes[0], &["certs/127.0.0.1.pem"]);
+    nodes[0].run(&install);
+    replace_voter(&mut workstation, &mut nodes, &settings);
+    let read = format!("{GET} --command-config alice.properties");
+    assert_eq!(workstation.run_until_done(&read), "blue");
+    workstation.run(&remove);
+    let printed = workstation.run(&list);
+    assert!(!printed.contains("alice"), "{printed}");
+
+    let [client, certify, transfer] = steps(SECURITY, "Move the leader of a secured quorum");
+    workstation.write("admin-cert.properties", &client);
+    workstation.run(&certify);
+    workstation.run_until_done(&transfer);
+
+    let [in_file, in_log] = steps(SECURITY, "Reset a lost administrator password");
+    for node in &mut nodes {
+        node.run(&in_file);
+        // Reload the file now instead of within ten seconds.
+        node.servers[0].signal(Signal::HUP).expect("a server");
+    }
+    workstation.write("admin.properties", &admin.replace("ADMIN", "NEW"));
+    workstation.run_until_done(&in_log);
+    workstation.run_until_done(&describe);
+    Ok(())
+}
+
 #[test]
 fn the_security_page_secures_a_running_quorum() -> TestResult {
     let cluster = Arc::new(cluster()?);
-    let mut machines = machines(&cluster, 3);
-    for machine in &machines {
-        configure(machine, &first_config());
-    }
-    set_up(&mut machines, "");
-    distribute(&mut machines)?;
-    let section = blocks(SECURITY, "Secure a running quorum");
-    let [controllers, clients, rule, rights] = &section[..] else {
-        panic!("two kinds of listeners, a rule, and rights");
-    };
-    let [ready] = &blocks("docs/maintenance.md", "Restart and upgrade")[..] else {
-        panic!("a wait until the node is ready");
-    };
+    let mut voters = machines(&cluster, 4);
+    let mut workstation = voters.remove(3);
+    set_up(&mut voters);
+    let [
+        peers,
+        start,
+        listeners,
+        final_start,
+        user,
+        acl,
+        authorizer,
+        switch,
+    ] = steps(ROLLOUT, "Secure a running quorum");
+    distribute(&mut workstation, &mut voters, &peers);
+
     let append = "quorate append --bootstrap-server one.example";
-    let mut config = first_config();
-    let plain = "quorate.plaintext.peers=";
-    for step in [&*controllers.code, plain, &*clients.code, &*rights.code] {
-        config.code = with_lines(&config.code, step);
-        for machine in &mut machines {
-            if step == rights.code {
-                machine.run(&rule.code);
-            }
-            machine.stop();
-            configure(machine, &config);
-            machine.run(SERVE);
-            machine.run(&ready.code);
+    let strict = peers.replace("quorate.plaintext.peers=true\n", "");
+    let logins = with_lines(&strict, &listeners);
+    for (settings, start) in [(&peers, &start), (&strict, &start), (&logins, &final_start)] {
+        for voter in &mut voters {
+            voter.write(SETTINGS, settings);
+            voter.restart(start);
         }
-        if step != rights.code {
-            machines[0].run(&format!("echo plain | {append}:9092"));
-        }
+        workstation.run(&format!("echo plain | {append}:9092"));
     }
-    let refused = machines[0].run(&format!("! echo plain | {append}:9092 2>&1"));
+    workstation.run_until_done(&user);
+    run_on_all(&mut voters, &acl);
+    let enforced = with_lines(&logins, &authorizer);
+    for voter in &mut voters {
+        voter.write(SETTINGS, &enforced);
+        voter.restart(&final_start);
+    }
+    let refused = workstation.run(&format!("! echo plain | {append}:9092 2>&1"));
     assert!(refused.contains("TOPIC_AUTHORIZATION_FAILED"), "{refused}");
 
-    let section = blocks(SECURITY, "Set up a secured quorum");
-    let admin = machines[0].localize(&section[3].code);
-    fs::write(machines[0].dir.join("admin.properties"), &admin)?;
-    let settings = admin.replace("\"admin\"", "\"alice\"");
-    fs::write(machines[0].dir.join("alice.properties"), settings)?;
-    let switch = &blocks(SECURITY, "Switch to the log")[0].code;
-    machines[0].run(&switch.replace(":9092", ":9094"));
-    let place = "--bootstrap-server one.example:9094 --command-config";
-    machines[0].run(&format!(
-        "quorate user add alice {place} admin.properties < password.txt"
-    ));
-    machines[0].run(&format!(
-        "echo secured | {append}:9094 --command-config alice.properties"
-    ));
-    let read = machines[0].run(&format!("quorate tail {place} alice.properties"));
+    // The users are still in files, so a node can copy a lost file from another.
+    let [config, _, _, _, _] = steps(EXISTING, "Set up a quorum from files");
+    configure(&voters[0], &with_lines(&config, &enforced));
+    let users = |machine: &Machine| machine.dir.join("var/users.txt");
+    fs::remove_file(users(&voters[0]))?;
+    let [copy] = steps(FILES, "A missing file, and a new disk");
+    voters[0].run(&copy);
+    assert_eq!(fs::read(users(&voters[0]))?, fs::read(users(&voters[1]))?);
+    voters[0].servers[0].signal(Signal::HUP).expect("a server");
+
+    let [same_switch] = steps(FILES, "Switch to the log");
+    assert_eq!(same_switch.replace(":9092", ":9094"), switch);
+    workstation.run_until_done(&switch);
+    let as_alice = "--bootstrap-server one.example:9094 --command-config alice.properties";
+    workstation.run(&format!("echo secured | quorate append {as_alice}"));
+    let read = workstation.run(&format!("quorate tail {as_alice}"));
     assert_eq!(read.matches("plain").count(), 3, "{read}");
     assert!(read.contains("secured"), "{read}");
     Ok(())
