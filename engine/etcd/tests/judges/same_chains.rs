@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use serde::Deserialize;
 use std::process::Command;
 
-/// The variations that Go may accept although we refuse them. docs/security.md lists each.
+/// The variations that Go may accept although we refuse them. security-reference.md lists each.
 const REFUSED: [&str; 9] = [
     "leaf: CA",
     "leaf: path length 0",

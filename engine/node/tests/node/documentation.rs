@@ -279,7 +279,7 @@ fn limits_and_defaults_on_the_pages_are_those_of_the_program() {
             format!("takes the bytes of its records and {BATCH_HEADER_BYTES} more"),
         ),
         (
-            "docs/repair.md",
+            "docs/existing-installations.md",
             format!(
                 "three fetch timeouts ({} s by default)",
                 3 * fetch_timeout_ms / 1000

@@ -228,7 +228,7 @@ impl World {
     /// Takes the operator's next step for a node that lost its disk, until the node has caught up.
     ///
     /// With a static voter set, a new disk is formatted only when all other voters are up and in
-    /// sync (docs/repair.md, "Formatting"), so that they have everything that the lost disk
+    /// sync (docs/existing-installations.md), so that they have everything that the lost disk
     /// acknowledged.
     pub(crate) fn operate(&mut self, node: usize) -> Result<(), Violation> {
         let is_voter = node < self.scenario.voters;
