@@ -46,6 +46,7 @@ The most common keys have their own flags and variables:
 | `--listen` | `QUORATE_LISTEN` | the listener `CLIENT` in `listeners` |
 | `--listen-peers` | `QUORATE_LISTEN_PEERS` | the listener `CONTROLLER` in `listeners` |
 | `--config` | `QUORATE_CONFIG` | the path of the configuration file |
+| `--from` | `QUORATE_FROM` | the path of a [backup to restore](backup.md#restore-a-backup) |
 
 A node refuses to start if a key is unknown, a value is invalid, or one of these flags contradicts a
 value from another place. It also refuses a variable that looks like a misspelled key. Other unknown

@@ -200,7 +200,7 @@ impl Command {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QuorumCommand {
-    /// Show the leader, the epoch, the high watermark, and the lag of each voter and observer
+    /// Show the leader, the lag of each node, and the commit latency with its slowest stage
     Describe(DescribeArgs),
     /// Transfer leadership to another voter without failing any writes
     Transfer(TransferArgs),

@@ -24,6 +24,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::thread;
 
+const DEPLOY: &str = "docs/deploy/README.md";
 const SETUP: &str = "docs/setup.md";
 const VOTERS: &str = "docs/voters.md";
 const REPAIR: &str = "docs/repair.md";
@@ -38,10 +39,11 @@ const EXISTING: &str = "docs/existing-installations.md";
 /// The pages and sections whose shell blocks these tests run.
 const RUN: &[(&str, &str)] = &[
     // tests/host/readme.rs also runs them in their order, on the default ports.
-    ("README.md", "Quorate"),
     ("README.md", "Quick start"),
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
+    // tests/host/secured_examples.rs runs these two.
+(DEPLOY, "Deploy a secured quorum"),(DEPLOY, "Add a user"),("docs/monitoring.md", "Why are commits slow?"),
     (SETUP, "Set up a quorum"),
     (VOTERS, "Replace a lost disk"),
     (VOTERS, "Add a node"),
@@ -75,6 +77,7 @@ const RUN: &[(&str, &str)] = &[
     (EXISTING, "Recover from the loss of a majority"),
 ];
 
+const PLATFORM: &str = "needs the platform: tests/host/secured_examples.rs uses a stand-in";
 const ETCD: &str = "needs etcd's programs: engine/etcd/tests/judges runs them";
 
 /// Sections whose shell blocks cannot run here, and why. Blocks of cargo commands need no entry:
@@ -105,7 +108,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "A flamegraph of a running node",
         "needs perf",
     ),
-    ("docs/etcd.md", "etcd's API", ETCD),
+(DEPLOY, "Secured quorum with systemd", PLATFORM),(DEPLOY, "Secured quorum with Compose", PLATFORM),(DEPLOY, "Secured quorum on Kubernetes", PLATFORM),    ("docs/etcd.md", "etcd's API", ETCD),
     ("docs/etcd.md", "Run three members", ETCD),
     ("docs/etcd.md", "Backups", ETCD),
     ("docs/etcd.md", "Move in", ETCD),
@@ -133,32 +136,32 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "needs Kafka's nodes: tests/interop/kafka/mixed.rs has them",
     ),
     (
-        "docs/deploy/README.md",
+        DEPLOY,
         "systemd: `quorate.service`",
         "changes users and services of the machine: tests/host checks the unit",
     ),
     (
-        "docs/deploy/README.md",
+        DEPLOY,
         "Containers: `Dockerfile`",
         "needs Docker: tests/host/packages.rs runs the files of each image",
     ),
     (
-        "docs/deploy/README.md",
+        DEPLOY,
         "Compose: `compose.yaml`",
         "needs Docker: tests/host/compose.rs runs the commands of the containers",
     ),
     (
-        "docs/deploy/README.md",
+        DEPLOY,
         "io_uring in a container: `seccomp.json`",
         "needs Docker: tests/host runs nodes under the profile",
     ),
     (
-        "docs/deploy/README.md",
+        DEPLOY,
         "Static program and Debian package",
         "takes a release build: tests/host/packages.rs builds and installs a package",
     ),
     (
-        "docs/deploy/README.md",
+        DEPLOY,
         "Kubernetes: `kubernetes.yaml`",
         "needs a cluster: tests/host/kubernetes.rs runs the commands of the pods",
     ),

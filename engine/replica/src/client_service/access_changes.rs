@@ -140,7 +140,7 @@ impl AccessChanges {
     fn check_may_take(&self, cx: &Context) -> Result<(), Refusal> {
         match (cx.broker.takes_appends(cx.replica), self.waiting.len()) {
             (false, _) => Err(not_leader()),
-            (true, WAITING_MAX..) => Err(late("too many changes wait. Repeat this one")),
+            (true, WAITING_MAX..) => Err(late("too many changes are pending. Retry this change")),
             (true, _) => Ok(()),
         }
     }
