@@ -5,9 +5,9 @@
 //! one small write. The allowed rate is always higher than the append rate, so the limit never
 //! keeps a replica from catching up.
 //!
-//! With [`Pacer::RATE_BY_DISK`], the base rate follows the disk's fastest recent flush. A local
-//! disk then leaves the pace to the disk budget. A network volume keeps about the default rate,
-//! because the budget alone let the p99 of its commits rise by a quarter.
+//! With [`Pacer::RATE_BY_DISK`], a local disk leaves the pace to the disk budget. A network volume
+//! keeps the default rate, because the budget alone let the p99 of its commits rise by a quarter.
+//! One fast flush identifies a local disk, because load can only make flushes slower.
 
 use super::{ReadId, Replica};
 use crate::work::Work;
@@ -22,11 +22,14 @@ const BYTES_AT_ONCE: usize = 128 * 1024;
 /// Extra catch-up bytes allowed per byte that clients append, on top of the base rate.
 const TIMES_APPENDED: u64 = 2;
 
-/// A rate that follows the disk allows [`BYTES_AT_ONCE`] in the time of this many flushes.
-const FLUSHES_PER_READ: u64 = 5;
+/// A write and fsync within this time is too fast for a network volume with limited bandwidth.
+const LOCAL_FLUSH_NS: u64 = 500_000;
 
-/// The fastest flush is forgotten by this fraction at each later one, in case the disk slows down.
-const FORGETTING_DIVISOR: u64 = 1024;
+/// The number of slower flushes in a row after which the disk no longer counts as local.
+const SLOW_FLUSHES_MAX: u32 = 100_000;
+
+/// The base rate on a local disk, where the disk budget is the effective limit.
+const LOCAL_BYTES_PER_S: u64 = 1 << 30;
 
 /// A disk read on behalf of a lagging replica.
 #[derive(Debug)]
@@ -42,8 +45,8 @@ pub(crate) enum DiskRead {
 pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
     pacer: Pacer,
     held: VecDeque<R>,
-    /// The time of the fastest recent flush, if the base rate follows it.
-    fastest_flush_ns: Option<u64>,
+    /// The number of flushes since the last fast one, if the base rate follows the disk.
+    slow_flushes: Option<u32>,
 }
 
 impl<R> CatchUp<R> {
@@ -51,20 +54,26 @@ impl<R> CatchUp<R> {
         Self {
             pacer: Pacer::new(bytes_per_s, TIMES_APPENDED),
             held: VecDeque::new(),
-            fastest_flush_ns: (bytes_per_s == Pacer::RATE_BY_DISK).then_some(u32::MAX.into()),
+            slow_flushes: (bytes_per_s == Pacer::RATE_BY_DISK).then_some(u32::MAX),
         }
     }
 
     pub(crate) fn set_rate(&mut self, bytes_per_s: u64) {
         self.pacer = Pacer::new(bytes_per_s, TIMES_APPENDED);
-        self.fastest_flush_ns = None;
+        self.slow_flushes = None;
     }
 
     fn on_flush_time(&mut self, nanos: u64) {
-        if let Some(fastest) = &mut self.fastest_flush_ns {
-            *fastest = nanos.clamp(1, *fastest + fastest.div_ceil(FORGETTING_DIVISOR));
-            let rate = BYTES_AT_ONCE as u64 * 1_000_000_000 / (FLUSHES_PER_READ * *fastest);
-            self.pacer.set_rate(rate.max(Pacer::BYTES_PER_S));
+        if let Some(slow) = &mut self.slow_flushes {
+            *slow = if nanos < LOCAL_FLUSH_NS {
+                0
+            } else {
+                slow.saturating_add(1)
+            };
+            self.pacer.set_rate(match *slow < SLOW_FLUSHES_MAX {
+                true => LOCAL_BYTES_PER_S,
+                false => Pacer::BYTES_PER_S,
+            });
         }
     }
 
@@ -187,7 +196,7 @@ mod tests {
             }
             sent_by(catch_up, 100) / MIB
         };
-        assert_eq!(mib_per_s(Pacer::RATE_BY_DISK, [100, 9000]), 249);
+        assert!(mib_per_s(Pacer::RATE_BY_DISK, [100, 9000]) > 900);
         assert_eq!(mib_per_s(Pacer::RATE_BY_DISK, [800, 9000]), 32);
         assert_eq!(mib_per_s(BYTES_PER_S, [100, 100]), 32);
     }
