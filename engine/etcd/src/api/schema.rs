@@ -149,6 +149,10 @@ fn number<T: std::str::FromStr>(value: &Value) -> Result<T, String> {
     let text = value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned);
+    // A quoted number may have an exponent too.
+    let text = text
+        .parse()
+        .map_or(text, |number: serde_json::Number| number.to_string());
     text.strip_suffix(".0")
         .unwrap_or(&text)
         .parse()

@@ -53,7 +53,7 @@ fn r65_r66_the_same_port_serves_pages_and_json() {
         ),
         (
             "/v3/kv/range",
-            r#"{"key":"AA","rangeEnd":"AA"}"#,
+            r#"{"key":"AA","rangeEnd":"AA","limit":"1e2"}"#,
             r#"[{"key":"YQ==","create_revision":"2","mod_revision":"2","version":"1"}]"#,
         ),
         (
