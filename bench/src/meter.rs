@@ -100,6 +100,11 @@ pub(crate) fn resident_mib(processes: &[u32]) -> io::Result<f64> {
     Ok(processes.iter().map(kib).sum::<io::Result<f64>>()? / 1024.0 / processes.len() as f64)
 }
 
+/// Returns whether all `processes` still run. One that has exited has no memory, even as a zombie.
+pub(crate) fn all_run(processes: &[u32]) -> bool {
+    resident_mib(processes).is_ok()
+}
+
 /// Returns the user and system CPU time of `/proc/<process>`, in seconds.
 pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;

@@ -3,7 +3,7 @@
 use crate::commit::Plan;
 use crate::key_calls::Outcome;
 use crate::latency::Latencies;
-use crate::meter::resident_mib;
+use crate::meter::all_run;
 use crate::processes::{Processes, peer_file, poll_with_pause};
 use std::cell::RefCell;
 use std::path::Path;
@@ -39,11 +39,9 @@ pub(super) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -
 
 /// Polls until the nodes are ready. Returns `None` if that takes too long, or if one has ended.
 pub(super) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>) -> Option<T> {
-    poll_with_pause(START_LIMIT, START_POLL, || {
-        match resident_mib(&nodes.ids()) {
-            Ok(_) => poll().map(Some),
-            Err(_) => Some(None),
-        }
+    poll_with_pause(START_LIMIT, START_POLL, || match all_run(&nodes.ids()) {
+        true => poll().map(Some),
+        false => Some(None),
     })?
 }
 

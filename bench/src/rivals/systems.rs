@@ -253,7 +253,9 @@ fn settling(subject: Subject<'static>, nodes: &Processes, dir: &Path) -> Outcome
     let (meter, dir) = (Meter::new(ids.clone(), dir)?, File::open(dir)?);
     let run = Box::new(move |plan: &Plan| {
         let latencies = run(plan)?;
-        crate::meter::resident_mib(&ids).map_err(|_| "a node has ended")?;
+        if !crate::meter::all_run(&ids) {
+            return Err("a node has ended".into());
+        }
         rustix::fs::syncfs(&dir)?;
         meter.wait_until_idle()?;
         Ok(latencies)

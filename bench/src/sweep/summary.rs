@@ -228,6 +228,21 @@ impl Summary<'_> {
         table
     }
 
+    /// Returns in how many cells no rival is faster, as in "3 of 4". Only cells with a rival count.
+    pub(crate) fn wins(&self, ours: &str, rivals: &[&str]) -> String {
+        let has_rival = |cell: &_| {
+            rivals
+                .iter()
+                .any(|rival| self.spread(rival, *cell).is_some())
+        };
+        let cells = self.cells().filter(has_rival).count();
+        let losses = self.losses(ours, rivals);
+        let lost = losses[1..]
+            .chunk_by(|one, next| one[..2] == next[..2])
+            .count();
+        format!("{} of {cells}", cells - lost)
+    }
+
     /// Draws latency by offered load, with a panel for each percentile.
     pub(crate) fn draw(&self, path: &Path, caption: &str) -> Outcome<()> {
         let rates = BTreeSet::from_iter(self.0.iter().filter_map(|run| run.rate));
@@ -293,5 +308,6 @@ mod tests {
             "5,000 (4,000 to 9,000)",
         ];
         assert_eq!(losses[1..], [expected]);
+        assert_eq!(Summary(&runs).wins("ours", &["rival", "loser"]), "0 of 1");
     }
 }

@@ -103,8 +103,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
     let front = format!(
         include_str!("front.txt"),
         quick = quick,
-        log_wins = wins(&logs, &log_losses),
-        store_wins = wins(&stores, &store_losses),
+        log_wins = logs.wins(QUORATE, &[AERON, NATS, KAFKA]),
+        store_wins = stores.wins(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
         logs = markdown(&logs.headline("logs", &HEADLINE)),
         stores = markdown(&stores.headline("stores", &HEADLINE)),
     );
@@ -133,15 +133,6 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
             .join("\n"),
     );
     Ok(fs::write(report.out().join("comparison.md"), comparison)?)
-}
-
-/// Returns in how many of its cells no rival is faster, as in "3 of 4".
-fn wins(summary: &Summary<'_>, losses: &Table) -> String {
-    let cells = summary.table().len() - 1;
-    let lost = losses[1..]
-        .chunk_by(|one, next| one[..2] == next[..2])
-        .count();
-    format!("{} of {cells}", cells - lost)
 }
 
 fn losses(table: &Table) -> String {
