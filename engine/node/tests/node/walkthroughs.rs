@@ -43,7 +43,9 @@ const RUN: &[(&str, &str)] = &[
     ("docs/keys.md", "Switch conditions on"),
     ("docs/keys.md", "Commands"),
     // tests/host/secured_examples.rs runs these two.
-(DEPLOY, "Deploy a secured quorum"),(DEPLOY, "Add a user"),("docs/monitoring.md", "Why are commits slow?"),
+    (DEPLOY, "Deploy a secured quorum"),
+    (DEPLOY, "Add a user"),
+    ("docs/monitoring.md", "Why are commits slow?"),
     (SETUP, "Set up a quorum"),
     (VOTERS, "Replace a lost disk"),
     (VOTERS, "Add a node"),
@@ -108,7 +110,10 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "A flamegraph of a running node",
         "needs perf",
     ),
-(DEPLOY, "Secured quorum with systemd", PLATFORM),(DEPLOY, "Secured quorum with Compose", PLATFORM),(DEPLOY, "Secured quorum on Kubernetes", PLATFORM),    ("docs/etcd.md", "etcd's API", ETCD),
+    (DEPLOY, "Secured quorum with systemd", PLATFORM),
+    (DEPLOY, "Secured quorum with Compose", PLATFORM),
+    (DEPLOY, "Secured quorum on Kubernetes", PLATFORM),
+    ("docs/etcd.md", "etcd's API", ETCD),
     ("docs/etcd.md", "Run three members", ETCD),
     ("docs/etcd.md", "Backups", ETCD),
     ("docs/etcd.md", "Move in", ETCD),
@@ -516,6 +521,9 @@ fn the_task_pages_maintain_restore_and_recover_a_quorum() -> TestResult {
     let [describe, ready] = steps(MAINTENANCE, "Restart and upgrade");
     workstation.run(&describe);
     run_on_all(&mut voters, &ready);
+    let [explain] = steps("docs/monitoring.md", "Why are commits slow?");
+    let printed = workstation.run_until_done(&explain);
+    assert!(printed.contains("slowest stage: "), "{printed}");
     let [transfer] = steps(MAINTENANCE, "Move the leader");
     workstation.run_until_done(&transfer);
     let [policy] = steps(RETENTION, "Disk space");
