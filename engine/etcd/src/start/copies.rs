@@ -85,6 +85,17 @@ async fn wait_for_leader(
                     cluster.name
                 ));
             }
+            if listing.members.iter().any(|one| one.name == cluster.name)
+                && !listing.members.iter().any(|one| has_peer_url(one, &url))
+            {
+                return Err(format!(
+                    "the running cluster lists {} at another peer URL, so this copy stays \
+                     untouched. To move the member here, run `etcdctl member update` with \
+                     --peer-urls={url}. To test the backup as a separate cluster, start with \
+                     --force-new-cluster --assume-stopped",
+                    cluster.name
+                ));
+            }
             return Ok(listing.members);
         }
         sleep(Duration::from_secs(1)).await;

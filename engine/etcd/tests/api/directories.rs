@@ -64,6 +64,21 @@ fn a_copy_in_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
 }
 
 #[test]
+fn a_copy_at_another_peer_url_stays_untouched_while_its_member_is_listed() {
+    let mut members = copied(3);
+    members.shell("mkdir drill; cp -r copy drill/member");
+    let words = members
+        .words(0)
+        .replace(&members.url(0), &members.url(3))
+        .replace(&members.url(100), &members.url(103))
+        + " --data-dir drill";
+    members.spawn(3, &mut members.command(&members.program, &words));
+    assert!(!members.end_of(3));
+    members.wait_for_log(3, "so this copy stays untouched");
+    members.shell("diff -r copy drill/member");
+}
+
+#[test]
 fn a_copy_that_overtook_the_writer_restores_the_earlier_writes() {
     let mut members = Members::new(1, "").started();
     let segment = "wal/__cluster_metadata-0/00000000000000000000.log";
