@@ -238,6 +238,9 @@ fn in_ms(time: &Duration) -> Duration {
 fn protocol_fault(address: &Address, error: &OutboundError) -> String {
     match error {
         OutboundError::Negotiation { .. } => format!("{address}: {error}"),
+        _ if error.to_string().contains("belong to TLS") => format!(
+            "{address}: {error}. A command takes its security settings from --command-config"
+        ),
         _ => format!(
             "{address} sent a response that is not valid in Kafka's protocol: {error}. Check that \
              this port belongs to a Kafka listener"

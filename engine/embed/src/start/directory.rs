@@ -66,7 +66,12 @@ pub(crate) fn format_if_empty(
     let from = backup.map(|path| (BackupSource { path, progress }, GapRule::or_clock(None)));
     format_with_gap(config, request, &FirstVoters::Configured, from)?;
     if let Some(saved) = saved.filter(|saved| saved.is_in_log) {
-        tracing::info!("{}", saved.restored());
+        match saved.is_withheld {
+            true => tracing::info!("{}", saved.restored()),
+            false => {
+                tracing::info!(users = ?saved.users, "restored the users and ACLs of the backup. Repeat any later removals")
+            }
+        }
     }
     Ok(())
 }

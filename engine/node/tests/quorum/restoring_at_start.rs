@@ -125,7 +125,7 @@ fn two_wiped_voters_wait_for_an_unreachable_third_and_keep_its_newer_records() -
     wipe(&mut nodes, &[1, 2]);
     start_from(&mut nodes, &[1, 2], &backup);
     for id in [1, 2] {
-        nodes.wait_for_log(id, "continues after its gap");
+        nodes.wait_for_log(id, "continues after the offset gap");
     }
     start_from(&mut nodes, &[2], &backup);
     nodes.wait_for_log(2, &format!("waiting for {}", nodes.list(&[3])));
