@@ -409,8 +409,7 @@ impl Peers {
         match request {
             Some((_, id, _)) => match raft_wire::raft_response(response, &mut self.last_named) {
                 Some((response, records)) => {
-                    let is_alone = link.in_flight.is_empty() && !records.is_empty();
-                    link.records_at = is_alone.then_some(now);
+                    link.records_at = (!records.is_empty()).then_some(now);
                     self.events.push(PeerEvent::Response {
                         from,
                         id,

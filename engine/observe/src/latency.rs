@@ -126,7 +126,7 @@ impl Sampler {
             let network_us = if id == leader {
                 Some(0)
             } else {
-                round_trip_us(id)
+                voter.times.mean(now).and(round_trip_us(id))
             };
             Some(VoterLatency {
                 id,
@@ -144,10 +144,12 @@ impl Sampler {
             (_, us) if us < queue_us => (leader, (Stage::Queue, queue_us)),
             stage => (decisive.id, stage),
         };
+        let mean_us = queue_us + self.commit.time_us(now)?;
         Some(CommitLatency {
-            mean_us: queue_us + self.commit.time_us(now)?,
+            mean_us,
             slowest_stage,
-            stage_us,
+            // Equally slow voters take turns, so commits can be faster than each of them.
+            stage_us: stage_us.min(mean_us),
             voter_id,
             voters,
         })

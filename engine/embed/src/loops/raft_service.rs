@@ -38,8 +38,6 @@ pub(crate) struct Sender {
     pub listeners: Option<Vec<LeaderEndpoint>>,
     /// The log history stamp of a Quorate peer's last request, or the one implied by its handshake.
     pub stamp: Option<Stamp>,
-    /// The time at which unacknowledged records were last sent to the peer.
-    sent_at: Option<Instant>,
     round_trip: RoundTrip,
 }
 
@@ -96,23 +94,20 @@ impl RaftService {
             other => raft_wire::request_stamp(other),
         };
         if stamp.is_some() {
-            let sender = self.senders.entry(origin.connection).or_default();
-            sender.stamp = stamp;
-            sender.measure_wire(origin, request, &self.stages);
-        } else if let Some(sender) = self.senders.get_mut(&origin.connection) {
-            sender.measure_wire(origin, request, &self.stages);
+            self.senders.entry(origin.connection).or_default().stamp = stamp;
         }
+        let worked_us = raft_wire::worked_us(request);
         match raft_wire::raft_request(&self.identity, request) {
             Some(Ok(mut request)) => {
                 match &mut request {
                     Request::Fetch(fetch) => {
                         fetch.connection = origin.connection.number();
-                        if let Some(session) = fetch.session
-                            && let Some(sender) = self.senders.get_mut(&origin.connection)
+                        if let Some(Sender { round_trip, .. }) =
+                            self.senders.get_mut(&origin.connection)
+                            && let Some(nanos) =
+                                round_trip.on_fetch(origin.received, fetch.session, worked_us)
                         {
-                            sender
-                                .round_trip
-                                .on_session_fetch(origin.received, session.answers);
+                            self.stages.wire.record(nanos);
                         }
                     }
                     Request::FetchSnapshot(fetch) => fetch.connection = origin.connection.number(),
@@ -230,11 +225,8 @@ impl RaftService {
         };
         let mut held_us = None;
         if let Some(sender) = self.senders.get_mut(&origin.connection) {
-            if !records.is_empty() {
-                sender.sent_at = Some(now);
-            }
-            if matches!(response, Response::Fetch(fetch) if fetch.next_offset.is_some()) {
-                sender.round_trip.on_session_response(now);
+            if let Response::Fetch(_) = response {
+                sender.round_trip.on_response(now, !records.is_empty());
             }
             // A repair sends a stamp, and no introduction.
             let is_quorate =
@@ -268,21 +260,6 @@ impl RaftService {
             }
         }
         connections.respond(origin, &wire);
-    }
-}
-
-impl Sender {
-    /// Records the network round trip: the time from sending records to the acknowledging Fetch,
-    /// minus the follower's reported processing time.
-    fn measure_wire(&mut self, origin: &Origin, request: &ApiRequest, stages: &ReplicationStages) {
-        if let Some(worked_us) = raft_wire::worked_us(request)
-            && let Some(sent_at) = self.sent_at.take()
-        {
-            let round = origin.received.0.saturating_sub(sent_at.0);
-            let wire = round.saturating_sub(worked_us * 1000);
-            stages.wire.record(wire);
-            self.round_trip.record(origin.received, wire / 1000);
-        }
     }
 }
 

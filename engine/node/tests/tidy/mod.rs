@@ -67,7 +67,9 @@ const PARTS: &[(&str, &[&str])] = &[
     ),
     (
         "engine/observe",
-        &["observer", "admin", "metrics", "clock", "version"],
+        &[
+            "observer", "admin", "latency", "metrics", "clock", "version",
+        ],
     ),
     (
         "engine/replica",

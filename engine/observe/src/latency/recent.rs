@@ -11,14 +11,13 @@ const VALID_MS: u64 = 300_000;
 struct Period {
     sum: u64,
     count: u64,
-    min: Option<u64>,
 }
 
 /// The values of the last two consecutive periods in which anything was measured.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     /// The start of the current period.
-    pub(super) since: Instant,
+    since: Instant,
     current: Period,
     previous: Period,
 }
@@ -32,17 +31,12 @@ impl Recent {
         }
         self.current.sum += value;
         self.current.count += 1;
-        self.current.min = Some(self.current.min.map_or(value, |min| min.min(value)));
     }
 
     pub(super) fn mean(&self, now: Instant) -> Option<u64> {
         (self.current.sum + self.previous.sum)
             .checked_div(self.current.count + self.previous.count)
             .filter(|_| now.ms_since(self.since) < VALID_MS)
-    }
-
-    pub(super) fn min(&self) -> Option<u64> {
-        self.current.min.into_iter().chain(self.previous.min).min()
     }
 }
 

@@ -1,54 +1,70 @@
 //! Measures the network round trip to a follower on the leader, without extra messages.
 //!
-//! A follower with one Fetch in flight reports its own processing time, so the rest is the network.
-//! A pipelining follower instead reports how many responses it has received. It often sends that
-//! report at once, but sometimes only after a flush, so the shortest delay is the round trip.
+//! The first Fetch after a response with records reports how long ago that response arrived. The
+//! rest of the time since it was sent is the network. A pipelining follower also reports how many
+//! responses it has received, which identifies the one that it means.
 
-use super::micros;
 use super::recent::Recent;
-use quorate_raft::Instant;
+use quorate_raft::{FETCH_PIPELINE_DEPTH_MAX, FetchSession, Instant};
+
+const SLOTS: u64 = FETCH_PIPELINE_DEPTH_MAX as u64;
 
 /// The round trip measurements of one connection.
 #[derive(Debug, Default)]
 pub struct RoundTrip {
-    unpipelined: Recent,
-    pipelined: Recent,
-    /// The number of responses sent in the current pipelining session.
+    times: Recent,
+    /// The number of Fetch responses since the last Fetch that continued no session.
     responses: u64,
-    /// The number and the time of the response that is being timed.
-    timed: Option<(u64, Instant)>,
+    /// When the latest responses with records were sent, indexed by their numbers.
+    sent_at: [Option<Instant>; FETCH_PIPELINE_DEPTH_MAX],
 }
 
 impl RoundTrip {
-    /// Records a round trip from which the follower's processing time has been subtracted.
+    /// Records that a Fetch response is sent.
     #[inline]
-    pub fn record(&mut self, now: Instant, round_trip_us: u64) {
-        self.unpipelined.record(now, round_trip_us);
-    }
-
-    /// Counts a response of a pipelining session.
-    #[inline]
-    pub fn on_session_response(&mut self, now: Instant) {
+    pub fn on_response(&mut self, now: Instant, has_records: bool) {
         self.responses += 1;
-        self.timed.get_or_insert((self.responses, now));
+        self.sent_at[(self.responses % SLOTS) as usize] = has_records.then_some(now);
     }
 
-    /// Handles a Fetch which reports that `responses` responses of its session have arrived.
+    /// Handles a Fetch, and returns the round trip in nanoseconds if the Fetch completes one.
     #[inline]
-    pub fn on_session_fetch(&mut self, now: Instant, responses: u64) {
-        if responses == 0 {
-            (self.responses, self.timed) = (0, None);
-        } else if let Some((_, sent)) = self.timed.take_if(|(number, _)| *number <= responses) {
-            self.pipelined.record(now, micros(sent, now));
-        }
+    pub fn on_fetch(
+        &mut self,
+        now: Instant,
+        session: Option<FetchSession>,
+        worked_us: Option<u64>,
+    ) -> Option<u64> {
+        let number = match session {
+            Some(session) if !session.is_first() => session.answers,
+            _ => std::mem::take(&mut self.responses),
+        };
+        let sent_at = self.sent_at[(number % SLOTS) as usize].take()?;
+        let nanos = now.0.saturating_sub(sent_at.0 + worked_us? * 1000);
+        self.times.record(now, nanos / 1000);
+        Some(nanos)
     }
 
     /// Returns the recent round trip in microseconds, if it is known.
     #[must_use]
     pub fn micros(&self, now: Instant) -> Option<u64> {
-        match self.pipelined.since > self.unpipelined.since {
-            true => self.pipelined.min(),
-            false => self.unpipelined.mean(now).or(self.pipelined.min()),
-        }
+        self.times.mean(now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_slow_flush_nor_an_idle_fetch_changes_a_pipelined_round_trip() {
+        let (mut link, at) = (RoundTrip::default(), |ms| Instant(0).plus_ms(ms));
+        let session = |answers| Some(FetchSession { id: 1, answers });
+        link.on_response(at(0), true);
+        link.on_response(at(91), true);
+        link.on_fetch(at(92), session(1), Some(90_000));
+        link.on_response(at(500), false);
+        link.on_fetch(at(600), session(3), None);
+        assert_eq!(link.micros(at(600)), Some(2000));
     }
 }
