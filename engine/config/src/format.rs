@@ -21,8 +21,8 @@ use quorate_format::{
 };
 use quorate_raft::{DirectoryId, Epoch, NodeId, Offset, ReplicaKey, Voter, VoterSet};
 use quorate_storage::{
-    BackupError, CheckpointWriter, FileDisk, GapRule, NewVoters, Restore, is_left_by_restore,
-    is_swap_interrupted,
+    BackupError, CheckpointWriter, ENFORCED_NAME, FileDisk, GapRule, NewVoters, Restore,
+    is_left_by_restore, is_swap_interrupted,
 };
 use quorate_wire::KRAFT_VERSIONS;
 use std::path::{Path, PathBuf};
@@ -308,7 +308,8 @@ pub fn format_with_gap(
         return Ok(Formatted::Already(meta));
     }
     let is_written_again = |name: &str| match from {
-        Some(_) => is_left_by_restore(name),
+        // A secured node records its protection before it restores any record.
+        Some(_) => is_left_by_restore(name) || name == ENFORCED_NAME,
         None => *first != FirstVoters::Configured && name.starts_with(BOOTSTRAP_SNAPSHOT),
     };
     refuse_foreign_log(config, is_written_again)?;

@@ -69,7 +69,10 @@ pub(crate) fn format_if_empty(
         match saved.is_withheld {
             true => tracing::info!("{}", saved.restored()),
             false => {
-                tracing::info!(users = ?saved.users, "restored the users and ACLs of the backup. Repeat any later removals")
+                tracing::info!(
+                    users = ?saved.users,
+                    "restored the users and ACLs of the backup. Repeat any later removals"
+                )
             }
         }
     }

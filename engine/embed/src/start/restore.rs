@@ -129,7 +129,7 @@ fn has_living_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
     if let Some(id) = voter {
         tracing::warn!(
             "node {id} still has a log, so this node does not restore the backup and joins as an \
-             observer. To restore, stop all voters and empty their data directories first"
+             observer. That log may be newer than the backup, so keep it. See docs/backup.md"
         );
     }
     Ok(voter.is_some())

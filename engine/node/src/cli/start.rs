@@ -84,7 +84,7 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
 fn rejoin(dir: &Path, restart: Restart) -> Failure {
     tracing::warn!(
         "another voter still has a log, so this node discards the restored backup and joins as an \
-         observer. To restore, stop all voters and empty their data directories first"
+         observer. That log may be newer than the backup, so keep it. See docs/backup.md"
     );
     let error = restore::abandon(dir).err().unwrap_or_else(|| restart.run());
     Failure::Refused(format!(

@@ -3,6 +3,8 @@
 use crate::common::{Started, TOPIC, TestResult};
 use rustix::process::Signal;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 const ALL: [u16; 3] = [1, 2, 3];
 const RESTORING: &str = "have restored the same backup";
@@ -172,5 +174,28 @@ fn a_log_that_has_lost_its_identity_file_is_not_overwritten() -> TestResult {
             .join(format!("{TOPIC}-0/{:020}.log", 0))
             .exists()
     );
+    Ok(())
+}
+
+#[test]
+fn a_node_with_acls_answers_no_client_while_its_restore_is_tentative() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    wipe(&mut nodes, &ALL);
+    let flags = [
+        "--from",
+        &backup,
+        "--set=super.users=User:ANONYMOUS",
+        "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ];
+    nodes.start_with(1, &flags);
+    nodes.wait_for_log(1, "waiting for");
+    let mut client = TcpStream::connect(nodes.client(1))?;
+    // An ApiVersions request of version 0, without a client id.
+    client.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])?;
+    assert_eq!(client.read(&mut [0]).unwrap_or(0), 0);
+    for id in [2, 3] {
+        nodes.start_with(id, &flags);
+    }
+    assert_eq!(nodes.get("color"), "old");
     Ok(())
 }

@@ -24,6 +24,16 @@ pub fn history_name(history: HistoryId) -> String {
 pub fn problem(rejected: &Rejected) -> Problem {
     let text = match rejected.mismatch {
         Mismatch::History { own, other }
+            if own.origin != other.origin
+                && own.origin.min(other.origin) > 0
+                && (own.id, other.id) == (0, 0) =>
+        {
+            "its log has another history: it and this node come from different backups or \
+             recoveries. Restart all voters with the same file in --from. With `quorate format`, \
+             format them again with the same backup and the same --offset-gap"
+                .to_owned()
+        }
+        Mismatch::History { own, other }
             if own.origin != other.origin && own.origin.min(other.origin) > 0 =>
         {
             format!(

@@ -60,6 +60,17 @@ impl RaftLoop {
         self
     }
 
+    /// Returns whether clients must be turned away because the node has only the users and ACLs of
+    /// a tentative restore. A living quorum may have revoked them long ago.
+    #[inline]
+    pub(super) fn has_tentative_users(&self) -> bool {
+        self.founding
+            .as_ref()
+            .is_some_and(|reports| reports.is_restoring)
+            && self.lockout.is_some()
+            && !self.member.replica.raft().has_voters_in_log()
+    }
+
     pub(super) fn report_founding(&mut self, time: Now) {
         let (Some(reports), now) = (&mut self.founding, time.instant) else {
             return;
@@ -183,8 +194,8 @@ fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
     let (listed, logged) = (list(listed.voters()), list(raft.voters().voters()));
     (!listed.is_empty() && !listed.eq_ignore_ascii_case(&logged)).then(|| {
         format!(
-            "this node lists the voters {listed}, but the log names {logged}. The log counts. \
-             {advice}"
+            "this node lists the voters {listed}, but the log names {logged}. The list in the log \
+             is in effect. {advice}"
         )
     })
 }

@@ -43,6 +43,8 @@ fn restore_on_new_disks(workstation: &mut Machine, voters: &mut [Machine]) {
         fs::remove_dir_all(voter.dir.join("var")).expect("a data directory");
         workstation.send(voter, &["quorum.backup"]);
     }
+    // An interrupted attempt leaves the log's directory behind.
+    fs::create_dir_all(voters[0].dir.join("var/__cluster_metadata-0")).expect("a directory");
     run_on_all(voters, &restore);
     voters.iter_mut().for_each(Machine::wait_until_ready);
     let printed = workstation.run(&review);
