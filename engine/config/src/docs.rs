@@ -23,6 +23,9 @@ A key that also exists in Kafka has the same meaning as there, unless its row sa
 
 ## Changing a setting
 
+Retention and compaction are not settings of a node. Change them for the whole quorum with
+[`quorate quorum policy`](retention.md#disk-space).
+
 A node reads its settings at startup, so restart the node after a change. `quorate start` looks for
 each key in three places, and uses the first value that it finds:
 

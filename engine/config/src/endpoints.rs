@@ -24,7 +24,7 @@ pub enum ValueFault {
         text: String,
     },
     /// A host contains invalid characters, or is an IPv6 address without brackets.
-    #[error("{text:?} has no valid host (write IPv6 addresses in brackets)")]
+    #[error("{text:?} has no valid host (omit any scheme, and write IPv6 addresses in brackets)")]
     BadHost {
         /// The address with the invalid host.
         text: String,

@@ -53,6 +53,20 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("--help", &["help"]),
 ];
 
+/// Flags of etcdctl, each with advice on what to use instead.
+const FOREIGN_FLAGS: &[(&str, &str)] = &[
+    ("--endpoints", "Give the addresses in --bootstrap-server"),
+    (
+        "--prefix",
+        "`quorate list` and `quorate watch` take a prefix as their argument",
+    ),
+    (
+        "--cacert",
+        "Put TLS settings into the file of --command-config",
+    ),
+    ("--user", "Put the login into the file of --command-config"),
+];
+
 /// A word that suggests a command.
 struct Candidate {
     word: String,
@@ -62,8 +76,15 @@ struct Candidate {
 }
 
 /// Returns an error message with a suggestion, if `error` reports an unknown command that resembles
-/// a command of `root`. `arguments` is the command line without the name of the binary.
+/// a command of `root`, or a flag of etcdctl. `arguments` excludes the name of the binary.
 pub(super) fn message(root: &Command, error: &clap::Error, arguments: &[String]) -> Option<String> {
+    if error.kind() == ErrorKind::UnknownArgument {
+        let typed = error.get(ContextKind::InvalidArg)?.to_string();
+        let (flag, advice) = FOREIGN_FLAGS.iter().find(|(flag, _)| *flag == typed)?;
+        return Some(format!(
+            "unexpected argument '{flag}'. {advice} (see --help)"
+        ));
+    }
     if error.kind() != ErrorKind::InvalidSubcommand {
         return None;
     }

@@ -39,6 +39,12 @@ fn an_unknown_command_fails_and_suggests_the_intended_one() {
 }
 
 #[test]
+fn a_flag_of_etcdctl_gets_its_replacement() {
+    let finished = quorate(&["get", "color", "--endpoints=a:1"], "", WAIT_LIMIT);
+    assert_refused(&finished, &["--bootstrap-server"]);
+}
+
+#[test]
 fn a_word_that_resembles_no_command_gets_no_suggestion() {
     for typed in ["xyzzy", "日本語"] {
         let finished = quorate(&[typed], "", WAIT_LIMIT);

@@ -256,7 +256,7 @@ mod tests {
             ("\nalice secret\n".to_owned(), "line 2 is not"),
             (
                 format!("{good}{good}"),
-                "line 2 names SCRAM-SHA-512 of a a second time",
+                "line 2 defines the SCRAM-SHA-512 credential of a a second time",
             ),
         ] {
             let fault = Users::parse(&text).unwrap_err().to_string();
