@@ -104,15 +104,26 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
     }
     let mut sweep = Sweep::new(method);
+    sweep.expects_overload = true;
     if arguments.measure == Measure::Delivery {
         let subjects = running
             .topics
             .iter()
             .map(|topic| Subject::new(topic.system, |plan| delivery::run(topic, plan)));
-        sweep.open(&Vec::from_iter(subjects), arguments.connections.into())?;
+        let subjects = Vec::from_iter(subjects);
+        // A discarded pass warms up the path to the consumer.
+        let once = Method {
+            rounds: 1,
+            ..method.clone()
+        };
+        Sweep::new(&once).open(&subjects, arguments.connections.into())?;
+        sweep.open(&subjects, arguments.connections.into())?;
     } else {
         for clients in ON_ONE_CONNECTION {
             sweep.closed(&running.subjects, clients, 1)?;
+        }
+        if !matches!(arguments.connections, 1 | 16) {
+            sweep.closed(&running.subjects, 1024, arguments.connections.into())?;
         }
         sweep.open(&running.subjects, arguments.connections.into())?;
         for clients in ON_16_CONNECTIONS {

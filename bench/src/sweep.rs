@@ -105,6 +105,9 @@ pub(crate) struct Sweep<'a> {
     pub(crate) method: &'a Method,
     pub(crate) histograms: HistogramLog,
     pub(crate) runs: Vec<Run>,
+    /// Whether a system that fails under an offered load counts as saturated, instead of ending the
+    /// sweep. This applies only once the system has passed a lower load.
+    pub(crate) expects_overload: bool,
 }
 
 impl<'a> Sweep<'a> {
@@ -113,6 +116,7 @@ impl<'a> Sweep<'a> {
             method,
             histograms: HistogramLog::new(),
             runs: Vec::new(),
+            expects_overload: false,
         }
     }
 
@@ -171,10 +175,28 @@ impl<'a> Sweep<'a> {
             Vec::from_iter((0..subjects.len()).filter(|index| (subjects[*index].suits)(plan)));
         let mut medians = vec![Vec::new(); subjects.len()];
         for round in 1..=self.method.rounds {
-            for &index in &order {
-                let run = self.run_once(subjects[index], plan, round)?;
-                medians[index].extend(run.p50_us);
-                self.runs.push(run);
+            for index in order.clone() {
+                let subject = subjects[index];
+                let is_own =
+                    |run: &Run| run.system == subject.system && run.variant == subject.variant;
+                let rate = plan.rate.map(|rate| rate as u32);
+                let has_passed = self
+                    .runs
+                    .iter()
+                    .any(|run| is_own(run) && run.rate.is_some() && run.rate < rate);
+                match self.run_once(subject, plan, round) {
+                    Ok(run) => {
+                        medians[index].extend(run.p50_us);
+                        self.runs.push(run);
+                    }
+                    Err(error) if self.expects_overload && has_passed => {
+                        eprintln!("{error}. The system counts as saturated");
+                        self.runs.retain(|run| !is_own(run) || run.rate != rate);
+                        order.retain(|other| *other != index);
+                        medians[index] = vec![f64::INFINITY];
+                    }
+                    Err(error) => return Err(error),
+                }
             }
             order.reverse();
         }
@@ -231,6 +253,26 @@ mod tests {
             (0..2).for_each(|_| latencies.record(Duration::from_millis(millis)));
             Ok(latencies)
         })
+    }
+
+    #[test]
+    fn a_failure_under_overload_ends_only_that_line() {
+        let method = Method {
+            rounds: 1,
+            seconds: 1.0,
+            rates: vec![10, 20, 30],
+        };
+        let failing = Subject::new("a", |plan| match plan.rate == Some(20.0) {
+            true => Err("no leader".into()),
+            false => (limited("a", 99.0).run)(plan),
+        });
+        let mut sweep = Sweep::new(&method);
+        sweep.expects_overload = true;
+        sweep.open(&[failing, limited("b", 99.0)], 1).unwrap();
+        assert_eq!(
+            String::from_iter(sweep.runs.iter().map(|run| &*run.system)),
+            "abbb"
+        );
     }
 
     #[test]

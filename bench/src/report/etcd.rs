@@ -12,7 +12,7 @@ const INTRODUCTION: &str = "\
 This page compares [`quorate-etcd`](../docs/etcd.md) with etcd on equal work.\n\n";
 
 const METHOD: &str = "\
-- Each system has three members with the same flags and its defaults. They share the CPUs and the
+- Each system has three members with a quota of 4 GiB and its defaults. They share the CPUs and the
   disk with the client. No process is pinned.
 - One client thread calls the leader over gRPC, on up to 16 connections. Values have 256 bytes.
 - A **Txn** compares `mod_revision` and puts. A **Range** reads one key linearizably. **Watch** is

@@ -50,6 +50,8 @@ pub(crate) fn start_program(
         let name = format!("m{port}");
         let mut command = Command::new(program);
         command.args(["--name", &name, "--log-level", "error"]);
+        // No benchmark compacts the history.
+        command.arg("--quota-backend-bytes=4294967296");
         command.args(["--initial-cluster", &members]);
         command.args(["--listen-client-urls", &client]);
         command.args(["--advertise-client-urls", &client]);

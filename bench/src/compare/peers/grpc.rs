@@ -149,17 +149,20 @@ async fn open_loop(
             break;
         }
         timer.wait_until(due).await?;
-        let client = Arc::clone(&free).acquire_owned().await?;
+        let client = Arc::clone(&free)
+            .acquire_owned()
+            .await
+            .map_err(|_| "a put has failed")?;
         let run = Rc::clone(run);
         spawn_local(async move {
             let committed = run.commit(number % clients, number / clients, due).await;
             drop(run);
-            // A failed put leaks its permit, which makes the final wait below time out.
+            // A failed put closes the semaphore, which ends the run with an error.
             match committed {
                 Ok(()) => drop(client),
                 Err(error) => {
                     eprintln!("etcd: {error}");
-                    client.forget();
+                    client.semaphore().close();
                 }
             }
         });

@@ -25,6 +25,8 @@ pub(super) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box
     let jars = peer_file(peers, "kafka")?;
     let mut command = Command::new("java");
     let logging = jars.join("log4j2.yaml");
+    // The default collector has threads that compete with the broker for few CPUs.
+    command.args(["-XX:+UseParallelGC", &heap.replace("-Xmx", "-Xms")]);
     command.arg(heap).arg("-cp").arg(jars.join("*"));
     command.arg(format!("-Dlog4j2.configurationFile={}", logging.display()));
     command.arg(class);

@@ -76,7 +76,10 @@ fn held(report: &Report<'_>, parts: &Parts) -> String {
             text += &table::line(&[
                 run.system.clone(),
                 run.nodes.to_string(),
-                if run.holds() { "**yes**" } else { "no" }.to_owned(),
+                match run.holds() {
+                    true => "**yes**".to_owned(),
+                    false => format!("no ({})", ending(run)),
+                },
                 shown(run.seconds),
                 run.compacts.to_string(),
                 shown(run.writes_per_s),

@@ -93,7 +93,10 @@ impl Part {
     /// timeout if the disk can stall.
     pub(super) fn flags_of(self, system: System) -> &'static str {
         match (self, system) {
-            (Self::Store3Gb, System::Etcd) => " --member-flag=--election-timeout=1000",
+            (
+                Self::Store3Gb | Self::Hold | Self::SearchDisk | Self::SearchVolumes,
+                System::Etcd,
+            ) => " --member-flag=--election-timeout=1000",
             _ => "",
         }
     }

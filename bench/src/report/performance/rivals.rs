@@ -43,6 +43,13 @@ const HEADLINE: [(Load, Figure); 3] = [
     (Load::Closed(1024, 1), Figure::Rate),
 ];
 
+/// ZooKeeper is fastest with four sessions.
+const STORES_HEADLINE: [(Load, Figure); 3] = [
+    HEADLINE[0],
+    HEADLINE[1],
+    (Load::Closed(1024, 4), Figure::Rate),
+];
+
 /// Returns the arguments of `quorate-bench` that measure `part`.
 fn arguments(part: Part) -> &'static str {
     match part {
@@ -106,7 +113,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
         log_wins = logs.wins(QUORATE, &[AERON, NATS, KAFKA]),
         store_wins = stores.wins(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
         logs = markdown(&logs.headline("logs", &HEADLINE)),
-        stores = markdown(&stores.headline("stores", &HEADLINE)),
+        stores = markdown(&stores.headline("stores", &STORES_HEADLINE)),
     );
     fs::write(report.out().join("README.md"), front)?;
     let commands = [
@@ -172,7 +179,11 @@ fn fsync(rows: &[Value]) -> String {
     ]);
     for row in rows {
         let verdict = if row["waits_for_majority"] == true {
-            "yes"
+            // A system that is always this slow proves nothing.
+            match row["usual_ms"].as_f64() < Some(20.0) {
+                true => "yes",
+                false => "inconclusive",
+            }
         } else {
             "**no**"
         };
