@@ -88,6 +88,7 @@ func main() {
 	time.Sleep(time.Second) // the first member may still write its log
 	reports, requests := slices.Concat(watchers.Reports(), clients.Reports()), committed(os.Args[3])
 	fmt.Println(len(requests), "committed requests")
+	resolveFailedWrites(reports, requests)
 	judge := func(name string) {
 		config := validate.Config{ExpectRevisionUnique: kind.ExpectUniqueRevision()}
 		result := validate.ValidateAndReturnVisualize(logger, config, reports, requests, 3*time.Minute)
