@@ -37,6 +37,7 @@ mod pages;
 pub mod passwords;
 pub mod port;
 mod probes;
+mod reachability;
 pub mod registration;
 mod renewals;
 mod round_trips;

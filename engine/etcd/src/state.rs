@@ -20,6 +20,7 @@ pub mod keys;
 pub mod life_cycle;
 pub mod machine;
 pub mod range;
+pub mod reachability;
 pub mod rights;
 pub mod roster;
 pub mod saved;

@@ -113,6 +113,11 @@ impl Error {
         NO_VOTE UNAVAILABLE
             "this member is listed as a voter, but its vote does not count yet. Stop no other \
              member until this one is healthy"
+        PEER_URL_UNREACHABLE UNAVAILABLE
+            "the leader cannot connect to this member's peer URL, so this member cannot help to \
+             elect the next leader. Check --listen-peer-urls and the firewall before you stop \
+             another member"
+        LEARNER UNAVAILABLE "rpc not supported for learner"
         NEEDS_UPGRADE FAILED_PRECONDITION
             "this cluster can still be downgraded to quorate-etcd 0.3, which does not support this \
              call. When all members run this release, run `quorate-etcd upgrade --endpoint URL`"

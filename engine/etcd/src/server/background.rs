@@ -41,6 +41,7 @@ pub fn start(member: &Arc<Member>, retention: Option<Retention>) -> JoinSet<()> 
     all.spawn(follow_leader(Arc::clone(member)));
     all.spawn(expire(Arc::clone(member)));
     all.spawn(super::round_trips::measure(Arc::clone(member)));
+    all.spawn(super::reachability::run_probes(Arc::clone(member)));
     all.spawn(memory::reclaim(Arc::clone(member)));
     for member in std::iter::repeat_n(Arc::clone(member), renewals::WORKERS) {
         all.spawn(async move { renewals::run_worker(&member).await });

@@ -29,8 +29,7 @@ const HEALTH_KEY: &[u8] = b"health";
 
 pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
     if request.key == HEALTH_KEY && request.range_end.is_empty() && !request.serializable {
-        call.member.catch_up().await?;
-        Error::NO_VOTE.unless(!call.member.lacks_vote())?;
+        super::probes::endpoint_health(&call.member).await?;
     }
     answer(call, read(call, &request).await?, None).await
 }

@@ -81,6 +81,8 @@ pub struct Member {
     pub machine: Machine,
     pub limits: Limits,
     pub info: MemberInfo,
+    /// A random number that distinguishes this start of the member from its others.
+    pub start_id: i64,
     pub initial_members: Vec<MemberInfo>,
     pub open_peer_port: Option<String>,
     pub is_forced: bool,
@@ -158,6 +160,7 @@ impl Member {
             machine,
             limits,
             info: place.info,
+            start_id: random_id(),
             initial_members: place.initial_members,
             open_peer_port: place.open_peer_port,
             is_forced: place.is_forced,

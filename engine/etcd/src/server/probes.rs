@@ -2,6 +2,7 @@
 
 use super::maintenance::alarms;
 use super::member::{Member, with_timeout};
+use super::reachability;
 use crate::api::error::Error;
 use crate::api::messages::alarm;
 use futures_util::future::join_all;
@@ -31,6 +32,7 @@ enum Check {
     SerializableRead,
     LinearizableRead,
     NonLearner,
+    PeerUrl,
 }
 
 /// The checks behind `/livez`.
@@ -43,6 +45,7 @@ const READY: &[Check] = &[
     Check::SerializableRead,
     Check::LinearizableRead,
     Check::NonLearner,
+    Check::PeerUrl,
 ];
 
 impl Check {
@@ -52,6 +55,7 @@ impl Check {
             Self::SerializableRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
+            Self::PeerUrl => "peer_url",
         }
     }
 
@@ -70,6 +74,7 @@ impl Check {
             Self::NonLearner if member.node.status().is_voter => None,
             Self::NonLearner if member.lacks_vote() => Some(Error::NO_VOTE.to_string()),
             Self::NonLearner => Some("not supported for learner".to_owned()),
+            Self::PeerUrl => Some(reachability::check(member).await.err()?.to_string()),
         }
     }
 }
@@ -103,6 +108,15 @@ async fn linearizable_read(member: &Member) -> Result<(), String> {
     }
 }
 
+/// Runs the checks behind `etcdctl endpoint health`, which passes only if the member's vote counts.
+pub async fn endpoint_health(member: &Member) -> Result<(), Error> {
+    member.catch_up().await?;
+    Error::NO_VOTE.unless(!member.lacks_vote())?;
+    // Learners of older clusters have always passed, and their scripts may wait for that.
+    Error::LEARNER.unless(member.node.status().is_voter || member.version() < 3)?;
+    reachability::check(member).await
+}
+
 pub async fn health(member: Option<&Member>, query: Query<'_>) -> (u16, String) {
     let counts =
         |kind, name| !query.excludes(name) && member.is_some_and(|one| has_alarm(one, kind));
@@ -115,6 +129,9 @@ pub async fn health(member: Option<&Member>, query: Query<'_>) -> (u16, String) 
         }
         () if !is_local && member.is_some_and(Member::lacks_vote) => {
             (503, "VOTE DOES NOT COUNT YET")
+        }
+        () if !is_local && Check::PeerUrl.failure(member).await.is_some() => {
+            (503, "PEER URL UNREACHABLE")
         }
         () => (200, ""),
     };

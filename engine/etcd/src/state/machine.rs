@@ -11,6 +11,7 @@
 use super::deadlines::Deadlines;
 use super::keys::Keys;
 use super::life_cycle::{Membership, aliases};
+use super::reachability::PeerProbes;
 use super::saved::{load, save};
 use super::sessions::Sessions;
 use super::store::{Command, Store};
@@ -34,14 +35,16 @@ const SWEEP_CHANGES: u64 = 256;
 
 messages! {
     /// A request to the leader that bypasses the log: a lease query or renewal, a member heartbeat,
-    /// or a member list query.
+    /// a member list query, or a request to probe a member's peer URL.
     ///
-    /// The response is `Renewed` if `renewals` is set, `Listing` if `lists_members` is set, and
-    /// `LeaseResponse` otherwise.
+    /// The response is `Renewed` if `renewals` is set, `Listing` if `lists_members` is set,
+    /// `Reachability` if `probed_start` is set, and `LeaseResponse` otherwise.
     Question {
         1 lease: int64, 2 renews: bool, 3 member: uint64, 4 renewals: many(int64),
-        5 lists_members: bool
+        5 lists_members: bool, 6 probed_start: int64
     }
+    /// The leader's result of probing a member's peer URL, as one of `reachability::verdict`.
+    Reachability { 15 verdict: uint32 }
     /// The leader's response to a member list query from a starting member. `is_removed` says
     /// whether the requester's ID was permanently removed.
     Listing {
@@ -58,6 +61,7 @@ pub struct State {
     pub store: Store,
     pub watches: Watches,
     pub sessions: Sessions,
+    pub peer_probes: PeerProbes,
     /// The lease expiry times, present only while this member is the leader.
     pub deadlines: Option<Deadlines>,
     /// The IDs and aliases of all members before the last restore or forced recovery, if this
@@ -259,6 +263,11 @@ impl StateMachine for Machine {
     fn on_request(&mut self, request: &[u8]) -> Vec<u8> {
         let question = Question::decode(request).unwrap_or_default();
         let (state, id) = (&mut *self.lock(), question.lease);
+        if question.probed_start != 0 {
+            let process = (question.member, question.probed_start);
+            let verdict = state.peer_probes.verdict(process);
+            return Reachability { verdict }.encode_to_vec();
+        }
         if question.lists_members {
             let Store {
                 roster, cluster, ..

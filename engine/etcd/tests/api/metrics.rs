@@ -135,7 +135,8 @@ fn probes_list_their_checks_and_fail_on_an_alarm_unless_it_is_excluded() {
             assert_eq!(members.curl(0, path, ""), *page, "{path}");
         }
     };
-    let others = "[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n";
+    let others =
+        "[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n[+]peer_url ok\n";
     let (healthy, missing) = (
         r#"{"health":"true","reason":""}200"#,
         "404 page not found\n404",

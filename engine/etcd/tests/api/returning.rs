@@ -53,6 +53,26 @@ fn a_listed_voter_that_cannot_get_its_vote_is_unhealthy_but_serves() {
 }
 
 #[test]
+fn a_voter_that_accepts_no_connections_at_its_peer_url_is_unhealthy_but_serves() {
+    let mut members = Members::new(3, "").started();
+    let follower = members.roles()[1];
+    members.wait_for_health(follower);
+    members.flags = format!("--listen-peer-urls={}", members.url(110));
+    members.start(follower);
+    let mut session = members.session(follower);
+    session.run("until puts a");
+    let refusal = members.wait_for("a verdict", || session.call("get {key: health}").err());
+    assert_has(&refusal.text, "cannot connect to this member's peer URL");
+    for (path, cause) in [("/health", "UNREACHABLE"), ("/readyz", "[-]peer_url")] {
+        members.wait_for(cause, || members.curl(follower, path, "").find(cause));
+    }
+    assert!(members.curl(follower, "/livez", "").ends_with("200"));
+    members.flags.clear();
+    members.start(follower);
+    members.wait_for_health(follower);
+}
+
+#[test]
 fn a_removed_member_stays_out_whether_or_not_it_had_started() {
     let mut members = Members::new(1, "").started();
     let mut session = members.session(0);
@@ -78,6 +98,9 @@ fn member_add_adopts_a_member_that_started_early() {
     let mut members = Members::new(1, "").started();
     join(&mut members, 1);
     let id = own_id(&members, 1);
+    members
+        .session(1)
+        .run("get {key: health} => 14 rpc not supported for learner");
     assert_eq!(add(&members, &members.session(0), 1, false), id);
     members.session(1).run(&format!(
         "until status {{}} => {{isLearner: ~}}
