@@ -391,11 +391,6 @@ impl Observer {
     }
 
     /// Sends the node's status to the admin listener if a request is pending.
-    pub fn maybe_answer(&mut self, now: Now, replica: &Replica, is_stopping: bool) {
-        self.maybe_answer_with(now, replica, is_stopping, |_| None);
-    }
-
-    /// Works like [`Self::maybe_answer`], given the round trip to each follower.
     #[doc(hidden)]
     pub fn maybe_answer_with(
         &mut self,

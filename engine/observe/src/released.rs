@@ -4,6 +4,7 @@ use crate::admin::inquiry::Respondent;
 use crate::metrics::Metrics;
 use crate::observer::Observer;
 use quorate_problems::Problems;
+use quorate_replica::{Now, replica::Replica};
 use std::sync::Arc;
 
 #[doc(hidden)]
@@ -61,6 +62,11 @@ impl quorate_net::SetGauges for crate::metrics::SetMetrics {
 
 #[doc(hidden)]
 impl Observer {
+    /// Sends the node's status to the admin listener if a request is pending.
+    pub fn maybe_answer(&mut self, now: Now, replica: &Replica, is_stopping: bool) {
+        self.maybe_answer_with(now, replica, is_stopping, |_| None);
+    }
+
     #[must_use]
     pub fn new(metrics: Arc<Metrics>, respondent: Respondent, commit_slow_ms: u64) -> Self {
         Self::start(metrics, respondent, commit_slow_ms, Problems::default())
