@@ -308,8 +308,7 @@ pub fn format_with_gap(
         return Ok(Formatted::Already(meta));
     }
     let is_written_again = |name: &str| match from {
-        // A secured node records its protection before it restores any record.
-        Some(_) => is_left_by_restore(name) || name == ENFORCED_NAME,
+        Some(_) => is_written_by_restore(name),
         None => *first != FirstVoters::Configured && name.starts_with(BOOTSTRAP_SNAPSHOT),
     };
     refuse_foreign_log(config, is_written_again)?;
@@ -418,16 +417,31 @@ fn refuse_foreign_log(
     config: &ServerConfig,
     is_written_again: impl Fn(&str) -> bool,
 ) -> Result<(), FormatError> {
-    let log = config.topic_dir();
-    let names = names_in(&log)?;
-    let is_harmless = |name: &String| {
-        name.starts_with(PARTITION_METADATA) || is_written_again(name) || name == LOST_AND_FOUND
-    };
-    if names.iter().all(is_harmless) {
+    let names = log_file_names(config)?;
+    if names.iter().all(|name| is_written_again(name)) {
         return Ok(());
     }
-    let dir = config.log_dir.clone();
+    let (log, dir) = (config.topic_dir(), config.log_dir.clone());
     Err(FormatError::LogWithoutMeta { log, dir })
+}
+
+/// Lists the entries of the log directory, except those that an empty log has too.
+///
+/// # Errors
+/// Fails if the directory exists but cannot be read.
+#[doc(hidden)]
+pub fn log_file_names(config: &ServerConfig) -> Result<Vec<String>, FormatError> {
+    let mut names = names_in(&config.topic_dir())?;
+    names.retain(|name| !name.starts_with(PARTITION_METADATA) && name != LOST_AND_FOUND);
+    Ok(names)
+}
+
+/// Returns whether formatting from a backup replaces a file of this name in the log directory.
+#[doc(hidden)]
+#[must_use]
+pub fn is_written_by_restore(name: &str) -> bool {
+    // A secured node records its protection before it restores any record.
+    is_left_by_restore(name) || name == ENFORCED_NAME
 }
 
 /// Returns the file names in `dir`, or an empty list if it does not exist.

@@ -14,7 +14,7 @@ use super::error::ServerError;
 use super::other_quorum::voter_with_log;
 use super::security::security_error;
 use quorate_config::ServerConfig;
-use quorate_config::format::{FormatError, Meta};
+use quorate_config::format::{FormatError, Meta, is_written_by_restore, log_file_names};
 use quorate_config::meta_properties::{FILE_NAME, sync_dir, write_durably};
 use quorate_raft::{DirectoryId, Gap};
 use quorate_security::{forget_restore, security_of_node};
@@ -26,11 +26,13 @@ use std::error::Error;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
 /// The marker file. It holds the hash of a tentatively restored backup, or one of the words below.
 const MARKER: &str = "quorate-restoring";
-/// The log is being written or removed, so a crash may have left only a part of it.
+/// The log is being written or removed, so a crash may have left only a part of it. Further
+/// lines identify the files to remove, so that a log which the operator moves back is kept.
 const UNFINISHED: &str = "unfinished";
 /// The running node has met a voter with a log.
 const ABANDONED: &str = "abandoned";
@@ -62,7 +64,7 @@ pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), Serve
         }
         return Ok(remove_file(dir, MARKER).map_err(cannot_write)?);
     }
-    let is_complete = meta.is_some() && marker.is_some_and(|state| state != UNFINISHED);
+    let is_complete = meta.is_some() && marker.is_some_and(|state| !state.starts_with(UNFINISHED));
     let joins = marker == Some(ABANDONED) || has_living_quorum(config)?;
     let Some(backup) = backup.filter(|_| !joins) else {
         if marker.is_some() && (joins || !is_complete) {
@@ -106,7 +108,8 @@ pub fn abandon(dir: &Path) -> io::Result<()> {
 fn has_data(config: &ServerConfig, meta: Option<&Meta>, marker: Option<&str>) -> bool {
     let log = config.topic_dir();
     let Some(meta) = meta else {
-        return marker != Some(UNFINISHED) && !log_files(&log).is_ok_and(|all| all.is_empty());
+        let is_leftover = |name: &String| marker.is_some_and(|text| is_leftover(&log, name, text));
+        return !log_file_names(config).is_ok_and(|names| names.iter().all(is_leftover));
     };
     let Ok(stored) = read_history(&FileDisk, &log) else {
         return true;
@@ -121,6 +124,19 @@ fn has_data(config: &ServerConfig, meta: Option<&Meta>, marker: Option<&str>) ->
         || stored.history.id != 0
         || was_restored_by_hand
         || stored.gap == Gap::Settled && !is_at_origin()
+}
+
+/// Returns whether an interrupted restore or removal has left the file `name` in `log`.
+fn is_leftover(log: &Path, name: &str, marker: &str) -> bool {
+    let is_listed = |identity: String| marker.lines().any(|line| line == identity);
+    marker.starts_with(UNFINISHED)
+        && (is_written_by_restore(name) || file_identity(log, name).is_ok_and(is_listed))
+}
+
+/// Describes a file in one line that differs for another file of the same name.
+fn file_identity(log: &Path, name: &str) -> io::Result<String> {
+    let file = fs::symlink_metadata(log.join(name))?;
+    Ok(format!("{name:?} {} {}", file.ino(), file.mtime()))
 }
 
 fn has_living_quorum(config: &ServerConfig) -> Result<bool, ServerError> {
@@ -166,28 +182,18 @@ fn unusable(backup: &Path, cause: &dyn Error) -> ServerError {
 /// Removes the log and the identity of a directory without data. The operator's files stay.
 fn discard(config: &ServerConfig) -> io::Result<()> {
     let (dir, log) = (&config.log_dir, config.topic_dir());
-    write_durably(dir, MARKER, UNFINISHED.as_bytes())?;
+    let names = log_file_names(config).map_err(io::Error::other)?;
+    let mut lines = vec![UNFINISHED.to_owned()];
+    for name in &names {
+        lines.push(file_identity(&log, name)?);
+    }
+    write_durably(dir, MARKER, lines.join("\n").as_bytes())?;
     remove_file(dir, FILE_NAME)?;
-    if log.exists() {
-        log_files(&log)?.iter().try_for_each(fs::remove_file)?;
-        sync_dir(&log)?;
+    for name in &names {
+        remove_file(&log, name)?;
     }
     forget_restore(dir)?;
     sync_dir(dir)
-}
-
-/// Lists the entries of a log directory that would prevent formatting it.
-fn log_files(log: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    if log.try_exists()? {
-        for entry in fs::read_dir(log)? {
-            let name = entry?.file_name();
-            if name != "lost+found" && !name.to_string_lossy().starts_with("partition.metadata") {
-                files.push(log.join(name));
-            }
-        }
-    }
-    Ok(files)
 }
 
 fn remove_file(dir: &Path, name: &str) -> io::Result<()> {

@@ -122,6 +122,7 @@ pub(crate) fn run_with(
     let file_system = FileSystem::check(&config, takes_any)?;
     let mut shared = Shared::default();
     let guard = open_guard(&config, &shared.problems)?;
+    guard.set_tentative_users(config.security.is_secured() && is_restoring(&config, purpose));
     shared.guard = Some(Arc::clone(&guard));
     let flush_method = flush_probe::fixed_method(&config);
     let locks = Arc::new([
@@ -569,8 +570,7 @@ impl Node {
                 Some(self.config.log_dir.clone()).filter(|_| self.meta.cluster_id == FROM_QUORUM),
             ),
         };
-        let is_restoring =
-            self.purpose == Purpose::Start && restore::is_tentative(&self.config.log_dir);
+        let is_restoring = is_restoring(&self.config, self.purpose);
         let own_fault = self.listener_fault();
         let guard = self.config.security.is_secured().then_some(self.guard);
         let listed = self.config.founds_with_all().then_some(self.config.voters);
@@ -645,4 +645,9 @@ impl Node {
         }
         Ok(lanes)
     }
+}
+
+/// Returns whether the node starts with a backup that all voters must still agree on.
+fn is_restoring(config: &ServerConfig, purpose: Purpose) -> bool {
+    purpose == Purpose::Start && config.founds_with_all() && restore::is_tentative(&config.log_dir)
 }

@@ -3,8 +3,9 @@
 use crate::common::{Started, TOPIC, TestResult};
 use rustix::process::Signal;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::Read;
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
 
 const ALL: [u16; 3] = [1, 2, 3];
 const RESTORING: &str = "have restored the same backup";
@@ -190,12 +191,36 @@ fn a_node_with_acls_answers_no_client_while_its_restore_is_tentative() -> TestRe
     nodes.start_with(1, &flags);
     nodes.wait_for_log(1, "waiting for");
     let mut client = TcpStream::connect(nodes.client(1))?;
-    // An ApiVersions request of version 0, without a client id.
-    client.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])?;
-    assert_eq!(client.read(&mut [0]).unwrap_or(0), 0);
+    // The node closes the connection before any login, so an old password is never accepted.
+    client.set_read_timeout(Some(Duration::from_secs(60)))?;
+    assert_eq!(client.read(&mut [0])?, 0);
     for id in [2, 3] {
         nodes.start_with(id, &flags);
     }
     assert_eq!(nodes.get("color"), "old");
+    Ok(())
+}
+
+#[test]
+fn a_log_that_is_moved_back_after_a_failed_restore_is_not_deleted() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    let log = nodes.dir(1).join(format!("{TOPIC}-0"));
+    let aside = nodes.dir(1).with_file_name("aside");
+    nodes.kill(1);
+    fs::rename(&log, &aside)?;
+    fs::remove_dir_all(nodes.dir(1))?;
+    wipe(&mut nodes, &[2, 3]);
+    let taken_port = nodes.wait_for("a free port", || TcpListener::bind(nodes.client(1)).ok());
+    nodes.refused(1, &["--from", &backup]);
+    drop(taken_port);
+    assert!(nodes.dir(1).join("quorate-restoring").exists());
+
+    fs::rename(&aside, &log)?;
+    let refused = nodes.refused(1, &["--from", &backup]);
+    assert!(
+        refused.stderr.contains("has no meta.properties"),
+        "{refused:?}"
+    );
+    assert!(log.join(format!("{:020}.log", 0)).exists());
     Ok(())
 }

@@ -97,6 +97,8 @@ pub struct Guard {
     /// The directory in which the node records which security files it has loaded.
     pub(super) data_dir: Option<PathBuf>,
     pub(super) is_locked: AtomicBool,
+    /// Whether the users and ACL rules come from a backup that the voters have not agreed on.
+    pub(super) has_tentative_users: AtomicBool,
     denials: denials::Denials,
     pub(super) problems: Problems,
 }
@@ -127,6 +129,7 @@ impl Guard {
             changes: Mutex::default(),
             data_dir,
             is_locked: AtomicBool::new(false),
+            has_tentative_users: AtomicBool::new(false),
             denials: denials::Denials::default(),
             problems,
         };
@@ -451,6 +454,7 @@ impl Gate {
     /// login.
     pub(super) fn open(&self) -> Result<(Channel, Option<Login>), SecurityError> {
         if self.listener().kind == ListenerKind::Client {
+            self.guard.check_restore_is_final()?;
             self.guard
                 .check_serving(self.listener().protocol.has_login())?;
         }

@@ -60,21 +60,16 @@ impl RaftLoop {
         self
     }
 
-    /// Returns whether clients must be turned away because the node has only the users and ACLs of
-    /// a tentative restore. A living quorum may have revoked them long ago.
-    #[inline]
-    pub(super) fn has_tentative_users(&self) -> bool {
-        self.founding
-            .as_ref()
-            .is_some_and(|reports| reports.is_restoring)
-            && self.lockout.is_some()
-            && !self.member.replica.raft().has_voters_in_log()
-    }
-
     pub(super) fn report_founding(&mut self, time: Now) {
         let (Some(reports), now) = (&mut self.founding, time.instant) else {
             return;
         };
+        if let Some(lockout) = &self.lockout
+            && reports.is_restoring
+            && self.member.replica.raft().has_voters_in_log()
+        {
+            lockout.guard.set_tentative_users(false);
+        }
         if now.ms_since(*reports.looked_at.get_or_insert(now)) < LOOK_EVERY_MS {
             return;
         }

@@ -6,9 +6,8 @@ use crate::loops::raft_service::Routed;
 use quorate_net::LastRequest;
 use quorate_net::connection_set::Origin;
 use quorate_net::raft_wire::repairs;
-use quorate_raft::ErrorCode;
 use quorate_replica::Now;
-use quorate_replica::client_service::{Answer, Lane, Reply};
+use quorate_replica::client_service::Lane;
 use quorate_replica::member::Member;
 use quorate_state::driver::Agent;
 use quorate_wire::ApiRequest;
@@ -146,14 +145,6 @@ impl RaftLoop {
     }
 
     fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
-        if lane != Lane::Controllers && self.has_tentative_users() {
-            let reply = Reply::HangUp(ErrorCode::LEADER_NOT_AVAILABLE);
-            return self.hand_out(&mut Answer {
-                lane,
-                origin,
-                reply,
-            });
-        }
         if let Some(state) = self.state.as_mut().filter(|_| Agent::serves(request)) {
             if matches!(request, ApiRequest::Propose(_)) {
                 self.gathering.on_forwarded();
