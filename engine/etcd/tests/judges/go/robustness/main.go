@@ -88,6 +88,10 @@ func main() {
 	time.Sleep(time.Second) // the first member may still write its log
 	reports, requests := slices.Concat(watchers.Reports(), clients.Reports()), committed(os.Args[3])
 	fmt.Println(len(requests), "committed requests")
+	if stale := findStaleResponse(reports); stale != "" {
+		fmt.Println("as seen: linearizable Failure:", stale)
+		return
+	}
 	resolveFailedWrites(reports, requests)
 	judge := func(name string) {
 		config := validate.Config{ExpectRevisionUnique: kind.ExpectUniqueRevision()}

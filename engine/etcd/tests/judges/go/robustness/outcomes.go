@@ -14,19 +14,49 @@ func signature(request model.EtcdRequest) string {
 	return fmt.Sprint(request.Txn, request.LeaseGrant, request.LeaseRevoke, request.Compact)
 }
 
-// effects replays the log in etcd's model, and returns the responses of the requests that changed
-// the state, by signature and in log order.
-func effects(log []model.EtcdRequest) map[string][]model.MaybeEtcdResponse {
-	responses := map[string][]model.MaybeEtcdResponse{}
+// An effect is an entry of the log that has changed the state.
+type effect struct {
+	signature string
+	response  model.MaybeEtcdResponse
+	// deadline is the first time at which a client had the response to this entry or a later one.
+	deadline int64
+}
+
+// effects replays the log in etcd's model.
+func effects(log []model.EtcdRequest) (all []*effect) {
 	state := must(model.NewReplay(log).StateForRevision(1))
 	for _, request := range log {
 		next, response := state.Step(request)
 		if !next.Equal(state) {
-			responses[signature(request)] = append(responses[signature(request)], response)
+			all = append(all, &effect{signature(request), response, math.MaxInt64})
 		}
 		state = next
 	}
-	return responses
+	return all
+}
+
+// unacknowledged returns the effects whose response no client has got, by signature and in log order.
+func unacknowledged(reports []report.ClientReport, all []*effect) map[string][]*effect {
+	open := map[string][]*effect{}
+	for _, one := range all {
+		open[one.signature] = append(open[one.signature], one)
+	}
+	for _, client := range reports {
+		for _, call := range client.KeyValue {
+			key := signature(call.Input.(model.EtcdRequest))
+			for index, one := range open[key] {
+				if model.Match(one.response, call.Output.(model.MaybeEtcdResponse)) {
+					one.deadline = call.Return
+					open[key] = slices.Delete(open[key], index, index+1)
+					break
+				}
+			}
+		}
+	}
+	for index := len(all) - 1; index > 0; index-- {
+		all[index-1].deadline = min(all[index-1].deadline, all[index].deadline)
+	}
+	return open
 }
 
 // resolveFailedWrites replaces the error of each failed write with its outcome in the log.
@@ -38,21 +68,12 @@ func effects(log []model.EtcdRequest) map[string][]model.MaybeEtcdResponse {
 func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest) {
 	type place struct{ client, index int }
 	var failed []place
-	unclaimed := effects(log)
 	for client, one := range reports {
 		for index, call := range one.KeyValue {
 			request, response := call.Input.(model.EtcdRequest), call.Output.(model.MaybeEtcdResponse)
-			if request.IsRead() {
-				continue
-			}
-			if response.Error != "" {
+			if !request.IsRead() && response.Error != "" {
 				failed = append(failed, place{client, index})
-				continue
 			}
-			key := signature(request)
-			unclaimed[key] = slices.DeleteFunc(unclaimed[key], func(logged model.MaybeEtcdResponse) bool {
-				return model.Match(logged, response)
-			})
 		}
 	}
 
@@ -60,6 +81,7 @@ func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest)
 	calledAt := func(at place) int64 { return reports[at.client].KeyValue[at.index].Call }
 	slices.SortFunc(failed, func(a, b place) int { return int(calledAt(a) - calledAt(b)) })
 	var lost []place
+	unclaimed := unacknowledged(reports, effects(log))
 	for _, at := range failed {
 		call := &reports[at.client].KeyValue[at.index]
 		key := signature(call.Input.(model.EtcdRequest))
@@ -67,7 +89,7 @@ func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest)
 			lost = append(lost, at)
 			continue
 		}
-		call.Output, call.Return = unclaimed[key][0], math.MaxInt64
+		call.Output, call.Return = unclaimed[key][0].response, unclaimed[key][0].deadline
 		unclaimed[key] = unclaimed[key][1:]
 	}
 
