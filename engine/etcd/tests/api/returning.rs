@@ -54,15 +54,17 @@ fn a_listed_voter_that_cannot_get_its_vote_is_unhealthy_but_serves() {
 
 #[test]
 fn a_voter_that_accepts_no_connections_at_its_peer_url_is_unhealthy_but_serves() {
-    let mut members = Members::new(3, "").started();
+    let mut members = three();
     let follower = members.roles()[1];
     members.wait_for_health(follower);
     members.flags = format!("--listen-peer-urls={}", members.url(110));
     members.start(follower);
     let mut session = members.session(follower);
     session.run("until puts a");
-    let refusal = members.wait_for("a verdict", || session.call("get {key: health}").err());
-    assert_has(&refusal.text, "cannot connect to this member's peer URL");
+    members.wait_for("a verdict", || {
+        let refusal = session.call("get {key: health}").err()?;
+        refusal.text.find("connect to this member's peer URL")
+    });
     for (path, cause) in [("/health", "UNREACHABLE"), ("/readyz", "[-]peer_url")] {
         members.wait_for(cause, || members.curl(follower, path, "").find(cause));
     }
