@@ -38,6 +38,11 @@ abstract class Generator {
     /** Begins a commit for a client that has none in flight. */
     abstract void send(int client) throws Exception;
 
+    /** Returns the least time between two bursts of an open loop. That wait counts as latency. */
+    long burstGapNs(int inFlight) {
+        return 0;
+    }
+
     /** Waits at most this long for acknowledgements, and passes each to {@link #onCommitted}. */
     abstract void receive(long timeoutNs) throws Exception;
 
@@ -76,6 +81,7 @@ abstract class Generator {
         Arrays.setAll(idleClients, client -> client);
         idleCount = plan.clients;
         long due = System.nanoTime();
+        long sentAt = due;
         lastCommitAt = due;
         measuredFrom = due + plan.warmUpNs;
         long end = measuredFrom + plan.durationNs;
@@ -84,7 +90,10 @@ abstract class Generator {
             if (plan.intervalNs == 0) {
                 due = now;
             }
-            while (idleCount > 0 && due <= now && due < end) {
+            boolean isBurstDue =
+                plan.intervalNs == 0 || now - sentAt >= burstGapNs(plan.clients - idleCount);
+            while (isBurstDue && idleCount > 0 && due <= now && due < end) {
+                sentAt = now;
                 int client = idleClients[--idleCount];
                 startedAt[client] = due;
                 due += plan.intervalNs;

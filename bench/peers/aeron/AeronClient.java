@@ -16,6 +16,8 @@ public final class AeronClient extends Generator {
     private static final long CONNECT_TIMEOUT_NS = 60_000_000_000L;
     /** The channel of a session. Half of its term holds all records that can be in flight. */
     private static final String CHANNEL = "aeron:udp?mtu=32k|term-length=4m";
+    private static final long GAP_PER_RECORD_NS = 2_000;
+    private static final long GAP_MAX_NS = 200_000;
 
     private final Transport transport;
     private final AgentInvoker driver;
@@ -96,6 +98,15 @@ public final class AeronClient extends Generator {
     void send(int client) {
         record.putInt(Transport.CLIENT_AT, client);
         offer(sessions.get(client % sessions.size()));
+    }
+
+    /**
+     * Lets records share a datagram under load. This client never sleeps, so it would otherwise send
+     * each record alone, and overflow the leader's socket long before the cluster is saturated.
+     */
+    @Override
+    long burstGapNs(int inFlight) {
+        return Math.min(inFlight * GAP_PER_RECORD_NS, GAP_MAX_NS);
     }
 
     private void offer(AeronCluster session) {

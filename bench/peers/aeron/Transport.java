@@ -27,7 +27,8 @@ record Transport(int basePort, String sharedMemory) {
             .aeronDirectoryName(sharedMemory)
             .threadingMode(ThreadingMode.INVOKER)
             .initialWindowLength(WINDOW_BYTES)
-            .socketRcvbufLength(WINDOW_BYTES)
+            // The kernel charges a small datagram several times its size.
+            .socketRcvbufLength(2 * WINDOW_BYTES)
             .socketSndbufLength(WINDOW_BYTES)
             .termBufferSparseFile(false)
             .errorHandler(Throwable::printStackTrace);
