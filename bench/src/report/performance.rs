@@ -251,11 +251,14 @@ pub(super) fn write(
             "pipeline.md",
             pipeline::write(report, figures.of(Part::Pipeline))?,
         ),
-        ("soak.md", soak::write(report, figures.of(Part::Soak))?),
         ("volumes.md", volumes::write(report, &figures)?),
     ];
     for (name, page) in pages {
         fs::write(report.out().join(name), page)?;
+    }
+    if !figures.of(Part::Soak).is_empty() {
+        let page = soak::write(report, figures.of(Part::Soak))?;
+        fs::write(report.out().join("soak.md"), page)?;
     }
     text::write(report, &figures)
 }

@@ -37,6 +37,10 @@ pub(super) const TOOLS_COLUMNS: &[&str] = &[
     "end_to_end_p99_ms",
 ];
 
+/// The entry for the long run in the list of pages.
+const SOAK_ROW: &str =
+    "| [soak.md](soak.md) | latency, memory and disk use during a long run with retention |\n";
+
 const HEADLINE: [(Load, Figure); 3] = [
     (Load::Closed(1, 1), Figure::P50),
     (Load::Open(2000), Figure::P99),
@@ -110,6 +114,10 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
     let front = format!(
         include_str!("front.txt"),
         quick = quick,
+        soak = match figures.of(Part::Soak) {
+            [] => "",
+            _ => SOAK_ROW,
+        },
         log_wins = logs.wins(QUORATE, &[AERON, NATS, KAFKA]),
         store_wins = stores.wins(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
         logs = markdown(&logs.headline("logs", &HEADLINE)),
