@@ -98,7 +98,7 @@ pub struct Guard {
     pub(super) data_dir: Option<PathBuf>,
     pub(super) is_locked: AtomicBool,
     /// Whether the users and ACL rules come from a backup that the voters have not agreed on.
-    pub(super) has_tentative_users: AtomicBool,
+    has_tentative_users: AtomicBool,
     denials: denials::Denials,
     pub(super) problems: Problems,
 }
@@ -158,6 +158,23 @@ impl Guard {
             lists::WORKER.start();
         }
         Ok(Arc::new(guard))
+    }
+
+    /// Sets whether the node has only the users and ACL rules of a tentative restore. It accepts no
+    /// client connection meanwhile, because a living quorum may have revoked them long ago.
+    #[doc(hidden)]
+    pub fn set_tentative_users(&self, are_tentative: bool) {
+        self.has_tentative_users
+            .store(are_tentative, Ordering::Release);
+    }
+
+    fn check_restore_is_final(&self) -> Result<(), SecurityError> {
+        match self.has_tentative_users.load(Ordering::Acquire) {
+            true => Err(SecurityError::new(
+                "this node accepts no clients until all voters have restored the same backup",
+            )),
+            false => Ok(()),
+        }
     }
 
     /// Returns a handle for each listener of the given kind, in configuration order.

@@ -1,6 +1,5 @@
 //! Keeps restored records inaccessible until their ACL rules are back in place.
 
-use super::guard::Guard;
 use super::logged::backups::SavedAccess;
 use super::logged::marker::MARKER_NAME;
 use super::protection::Protection;
@@ -9,32 +8,12 @@ use super::unswitched::missing::{FileSet, LOADED_NAME};
 use crate::SecurityError;
 use crate::settings::NodeSettings;
 use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::{fs, io};
 
 /// The marker file that exists between a restore and the first start. It holds the flags of the
 /// backup's [`Protection`] as a decimal number, or is empty if there are none. Release 0.4.0 wrote
 /// the word `rules` instead.
 const RESTORED_NAME: &str = "quorate-restored";
-
-impl Guard {
-    /// Sets whether the node has only the users and ACL rules of a tentative restore. It accepts no
-    /// client connection meanwhile, because a living quorum may have revoked them long ago.
-    #[doc(hidden)]
-    pub fn set_tentative_users(&self, are_tentative: bool) {
-        self.has_tentative_users
-            .store(are_tentative, Ordering::Release);
-    }
-
-    pub(super) fn check_restore_is_final(&self) -> Result<(), SecurityError> {
-        match self.has_tentative_users.load(Ordering::Acquire) {
-            true => Err(SecurityError::new(
-                "this node accepts no clients until all voters have restored the same backup",
-            )),
-            false => Ok(()),
-        }
-    }
-}
 
 /// Makes a restored node refuse clients until it has an ACL file, which backups do not contain.
 ///
