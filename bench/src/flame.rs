@@ -16,6 +16,8 @@ use std::process::Command;
 /// timers.
 const FREQUENCY: &str = "997";
 const SERVERS: [&str; 2] = ["quorate", "quorate-etcd"];
+/// The root frame of a profile for which perf was not allowed to sample the kernel.
+const USER_SPACE: &str = "user space only";
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -132,7 +134,22 @@ fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
             "perf took no sample, because the process was idle. Record it under load".into(),
         );
     }
-    Ok(String::from_utf8_lossy(&folded).into_owned())
+    let stacks = String::from_utf8_lossy(&folded);
+    if !samples.lines().next().is_some_and(excludes_kernel) {
+        return Ok(stacks.into_owned());
+    }
+    let marked = stacks
+        .lines()
+        .map(|stack| format!("{USER_SPACE};{stack}\n"));
+    Ok(marked.collect())
+}
+
+/// Returns whether the first line of a sample ends in an event with the modifier `u`, which perf
+/// adds by itself for an unprivileged user.
+fn excludes_kernel(header: &str) -> bool {
+    let event = header.split_whitespace().last().unwrap_or_default();
+    let parts = event.trim_end_matches(':').rsplit_once([':', '/']);
+    parts.is_some_and(|(_, modifiers)| modifiers.contains('u') && !modifiers.contains('k'))
 }
 
 /// Prepares a line of `perf script` for folding. Drops the frame that marks the end of the copied
@@ -171,11 +188,35 @@ fn output_of(perf: &mut Command) -> Outcome<Vec<u8>> {
 pub(crate) fn render(stacks: &str, title: &str, path: &Path) -> Outcome<()> {
     let mut options = Options::default();
     options.title = title.to_owned();
-    options.subtitle = Some("The width of a function is its share of the CPU time".to_owned());
+    let subtitle = if stacks.starts_with(USER_SPACE) {
+        "CPU time in the kernel is missing. It needs root, or kernel.perf_event_paranoid=1"
+    } else {
+        "The width of a function is its share of the CPU time"
+    };
+    options.subtitle = Some(subtitle.to_owned());
     options.deterministic = true;
     options.min_width = 0.1;
     let mut picture = Vec::new();
     flamegraph::from_lines(&mut options, stacks.lines(), &mut picture)?;
     Ok(fs::write(path, picture)
         .map_err(|error| format!("cannot write {}: {error}", path.display()))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_profile_without_the_kernel_is_recognized_by_its_event() {
+        for (event, expected) in [
+            ("cpu-clock", false),
+            ("cpu-clock:pppH", false),
+            ("cpu-clock:u", true),
+            ("cpu_core/cycles/P", false),
+            ("cpu_core/cycles/Pu", true),
+        ] {
+            let header = format!("raft 17 1.25: {event}: ");
+            assert_eq!(excludes_kernel(&header), expected, "{event}");
+        }
+    }
 }
