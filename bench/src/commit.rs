@@ -6,12 +6,14 @@
 //! no offset may be assigned twice.
 //!
 //! `leader` discovers the leader, `session` implements one connection, and `load` drives all
-//! connections on one ring. `library` sends the load through `quorate-client` instead.
+//! connections on one ring. `library` sends the load through `quorate-client` instead. `existing`
+//! and `limits` protect the data of a quorum that the user runs.
 
 pub(crate) mod bandwidth;
 mod existing;
 pub(crate) mod leader;
 mod library;
+mod limits;
 pub(crate) mod load;
 pub(crate) mod session;
 #[cfg(test)]
@@ -19,8 +21,9 @@ mod tests;
 
 use crate::latency::{HistogramLog, Latencies};
 use crate::output;
-use crate::quorum::{Quorum, Setup};
+use crate::quorum::{Quorum, Setup, TOPIC};
 use crate::site::Site;
+use limits::Budget;
 use quorate_client::{ClientBuilder, ClientOptions};
 use quorate_security::ClientSecurity;
 use serde::Serialize;
@@ -59,12 +62,16 @@ pub(crate) struct Arguments {
     /// File with the TLS and login settings for these servers, as for the commands of `quorate`
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     command_config: Option<PathBuf>,
+    /// Run even if the log could reach `retention.bytes`, which deletes older records, or
+    /// `log.max.bytes`, which blocks all appends
+    #[arg(long, requires = "bootstrap_server")]
+    ignore_limits: bool,
     /// Write the histogram of each measurement to this file, in HdrHistogram's log format
     #[arg(long, value_name = "FILE", conflicts_with = "floor")]
     histograms: Option<PathBuf>,
-    /// Topic that the commits go to
-    #[arg(long, default_value = "__cluster_metadata")]
-    topic: String,
+    /// Topic that the commits go to. Default: the quorum's log
+    #[arg(long)]
+    topic: Option<String>,
     /// Time that the thread of a client spins before it sleeps
     #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
     spin_us: u64,
@@ -95,6 +102,8 @@ pub(crate) struct Plan {
     /// The key of every appended record, which a compacted log requires. Calls by key use it as the
     /// prefix of their keys.
     pub(crate) key: Option<&'static [u8]>,
+    /// The limit at which a closed loop of the `commit` benchmark ends early.
+    pub(crate) budget: Budget,
     /// The maximum number of commits in flight.
     pub(crate) clients: usize,
     /// The maximum number of connections to a Quorate leader.
@@ -115,6 +124,13 @@ impl Plan {
             .map_or(Duration::ZERO, |rate| Duration::from_secs_f64(1.0 / rate))
     }
 
+    /// Returns the time that the commits of one run took. An open loop that falls behind takes
+    /// longer than planned, by as much as its latency grows.
+    pub(crate) fn seconds_of(&self, run: &Latencies) -> f64 {
+        let overrun = self.rate.map_or(Duration::ZERO, |_| run.growth());
+        (self.duration + overrun).as_secs_f64()
+    }
+
     pub(crate) fn is_lone(&self) -> bool {
         self.clients == 1
     }
@@ -123,6 +139,7 @@ impl Plan {
     pub(crate) fn one_client(seconds: f64) -> Self {
         Self {
             key: None,
+            budget: Default::default(),
             clients: 1,
             connections: CONNECTIONS_MAX,
             rate: None,
@@ -183,13 +200,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     let own = quorum.as_ref().map(Quorum::servers);
     let servers = own.as_ref().unwrap_or(&arguments.bootstrap_server);
-    measure_quorum(arguments, servers, plans.collect())
+    measure_quorum(arguments, servers, &Vec::from_iter(plans))
 }
 
 fn measure_quorum(
     arguments: &Arguments,
     servers: &[String],
-    mut plans: Vec<Plan>,
+    plans: &[Plan],
 ) -> Result<(), Box<dyn Error>> {
     let is_own = arguments.bootstrap_server.is_empty();
     let security = arguments
@@ -197,47 +214,44 @@ fn measure_quorum(
         .as_deref()
         .map(ClientSecurity::from_file);
     let security = security.transpose()?.unwrap_or_default();
-    let client = || {
+    let client_of = |topic: &str| {
         let options = ClientOptions {
-            topic: arguments.topic.clone(),
+            topic: topic.to_owned(),
             ..ClientOptions::default()
         };
         ClientBuilder::new(servers.join(","))
             .options(options)
             .security(security.clone())
     };
-    let find = || leader::find_with(servers, &arguments.topic, &security);
+    let topic = match &arguments.topic {
+        Some(topic) => topic.clone(),
+        None if is_own => TOPIC.to_owned(),
+        None => existing::topic(client_of(""))?,
+    };
+    let client = || client_of(&topic);
+    let find = || leader::find_with(servers, &topic, &security);
     let run = |plan: &Plan| match arguments.library {
         Some(call) => library::run(client(), call, is_own, plan),
         None => load::run_through_elections(&find, plan),
     };
-    let histograms = RefCell::new(HistogramLog::new());
-    if let Some(path) = &arguments.histograms {
-        HistogramLog::check_path(path)?;
-    }
-    if !is_own {
-        find().map_err(|error| format!("{error}. Check also --topic and --command-config"))?;
-        let key = match arguments.library {
-            Some(library::Call::ConditionalPut) => Some(existing::key_prefix()),
-            _ => existing::choose_key(client()),
+    let histograms = RefCell::new(HistogramLog::open(arguments.histograms.as_deref())?);
+    let measure = |run: existing::Run<'_>| {
+        let run_and_keep = |plan: &Plan| {
+            let latencies = run(plan)?;
+            let label = format!("{} clients", plan.clients);
+            histograms
+                .borrow_mut()
+                .add(&label, plan.duration, &latencies)?;
+            Ok(latencies)
         };
-        plans.iter_mut().for_each(|plan| plan.key = key);
-        existing::announce(&plans, run)?;
-    }
-    let run_and_keep = |plan: &Plan| {
-        let latencies = run(plan)?;
-        if let Some(path) = &arguments.histograms {
-            let mut histograms = histograms.borrow_mut();
-            histograms.add(
-                &format!("{} clients", plan.clients),
-                plan.duration,
-                &latencies,
-            )?;
-            histograms.save(path)?;
-        }
-        Ok(latencies)
+        measure_all(run_and_keep, plans.iter().cloned(), arguments.json)
     };
-    measure_all(run_and_keep, plans.into_iter(), arguments.json)
+    if is_own {
+        return measure(&run);
+    }
+    let leader =
+        find().map_err(|error| format!("{error}. Check also --topic and --command-config"))?;
+    existing::guard(arguments, &leader, &client, plans, &run, measure)
 }
 
 /// Runs the plans one after another and prints the results.
@@ -258,6 +272,7 @@ pub(crate) fn measure_all(
 fn plan(arguments: &Arguments, clients: usize) -> Plan {
     Plan {
         key: None,
+        budget: Default::default(),
         clients,
         connections: arguments.connections,
         rate: arguments.rate,
@@ -277,10 +292,10 @@ fn figures(plan: &Plan, latencies: &Latencies) -> Figures {
         max_us: latencies.max_us(),
         mb_per_s: (latencies.count() as f64 * plan.record_size as f64
             / 1e5
-            / plan.duration.as_secs_f64())
+            / plan.seconds_of(latencies))
         .round()
             / 10.0,
-        commits_per_s: (latencies.count() as f64 / plan.duration.as_secs_f64()).round(),
+        commits_per_s: (latencies.count() as f64 / plan.seconds_of(latencies)).round(),
     }
 }
 

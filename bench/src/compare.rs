@@ -201,6 +201,7 @@ fn measure<'a>(
     };
     let plan = Plan {
         key: None,
+        budget: Default::default(),
         clients,
         rate,
         record_size,
@@ -254,7 +255,7 @@ impl Cell {
         // The meter also covers the warm-up, so scale the usage to the measured interval.
         let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
         self.usage += (meter.read()? - before) * part;
-        self.seconds += plan.duration.as_secs_f64();
+        self.seconds += plan.seconds_of(&latencies);
         self.latencies.add(&latencies);
         meter.wait_until_idle()?;
         Ok(())

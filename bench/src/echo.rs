@@ -67,6 +67,7 @@ impl Echo {
         };
         let address = self.address.clone();
         Leader {
+            id: 1,
             address,
             topic,
             security: Default::default(),
@@ -79,6 +80,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let echo = Echo::start()?;
     let plans = arguments.clients.iter().map(|&clients| Plan {
         key: None,
+        budget: Default::default(),
         clients,
         rate: None,
         record_size: arguments.record_size,

@@ -15,6 +15,7 @@ mod remote;
 use crate::commit::{Plan, load};
 use crate::failover::writers::Writers;
 use crate::key_calls::Outcome;
+use crate::latency::HistogramLog;
 use crate::names::{FLOOR, QUORATE};
 use crate::sweep::summary::{Spread, Summary};
 use crate::sweep::{Method, Subject, Sweep};
@@ -185,16 +186,16 @@ impl Session<'_> {
     }
 
     fn sweep(&mut self, file: &str, subjects: &[Subject<'_>]) -> Outcome<()> {
+        let path = |extension| self.arguments.out.join(file).with_extension(extension);
         let mut sweep = Sweep::new(&self.arguments.method);
+        sweep.histograms = HistogramLog::open(Some(&path("hlog")))?;
         sweep.closed(subjects, 1, 1)?;
         sweep.closed(subjects, 1024, 1)?;
         let closed = Summary(&sweep.runs).table();
         let closed_runs = sweep.runs.len();
         sweep.open(subjects, 1)?;
         self.fleet.check()?;
-        let path = |extension| self.arguments.out.join(file).with_extension(extension);
         table::write_rows(&path("csv"), &sweep.runs)?;
-        sweep.histograms.save(&path("hlog"))?;
         let open = Summary(&sweep.runs[closed_runs..]);
         open.draw(&path("svg"), "Commit latency by offered load")?;
         self.page.table(&closed);

@@ -62,6 +62,11 @@ pub(crate) fn new_key() -> String {
     format!("key-{:08}", USED.fetch_add(1, Ordering::Relaxed))
 }
 
+/// Returns the key of one client, for a plan that has a prefix.
+pub(crate) fn client_key(prefix: &[u8], number: usize) -> Bytes {
+    [prefix, number.to_string().as_bytes()].concat().into()
+}
+
 /// Runs the futures concurrently, and returns their results in order.
 pub(crate) async fn all<T: 'static>(
     futures: impl Iterator<Item = impl Future<Output = Outcome<T>> + 'static>,
@@ -117,11 +122,13 @@ impl<S: Store> Owner<S> {
 
 /// Creates the keys, then runs the plan. The clients share the `stores`.
 pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outcome<Latencies> {
-    let owners = stores.iter().cycle().take(plan.clients).map(|store| Owner {
+    let clients = (0..plan.clients).zip(stores.iter().cycle());
+    let owners = clients.map(|(number, store)| Owner {
         store: store.clone(),
-        key: [plan.key.unwrap_or_default(), new_key().as_bytes()]
-            .concat()
-            .into(),
+        key: match plan.key {
+            Some(prefix) => client_key(prefix, number),
+            None => new_key().into(),
+        },
         value: vec![b'v'; plan.record_size].into(),
         version: -1,
     });
@@ -131,10 +138,10 @@ pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outco
     let end = begin + plan.duration;
     let latencies = Rc::new(RefCell::new(Latencies::new()));
     let loops = owners.into_iter().map(|mut owner| {
-        let latencies = Rc::clone(&latencies);
+        let (latencies, budget) = (Rc::clone(&latencies), plan.budget.clone());
         async move {
             let mut start = Instant::now();
-            while start < end {
+            while start < end && budget.take() {
                 owner.call(call).await?;
                 let now = Instant::now();
                 if start >= begin {

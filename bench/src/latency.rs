@@ -4,7 +4,9 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::V2DeflateSerializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
 use std::error::Error;
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The upper limit of the histogram. Longer latencies are clamped.
@@ -19,18 +21,35 @@ pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
 /// A histogram of latencies, kept in nanoseconds with three significant digits.
 pub(crate) struct Latencies {
     histogram: Histogram<u64>,
+    first: Option<Duration>,
+    last: Duration,
 }
 
 impl Latencies {
     pub(crate) fn new() -> Latencies {
         let max = LATENCY_MAX.as_nanos() as u64;
         let histogram = Histogram::new_with_max(max, 3).expect("a valid range and precision");
-        Latencies { histogram }
+        Latencies {
+            histogram,
+            first: None,
+            last: Duration::ZERO,
+        }
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {
         let nanos = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         self.histogram.saturating_record(nanos);
+        self.first.get_or_insert(latency);
+        self.last = latency;
+    }
+
+    /// Returns by how much the last latency given to [`Self::record`] exceeds the first one.
+    pub(crate) fn growth(&self) -> Duration {
+        self.last.saturating_sub(self.first.unwrap_or_default())
+    }
+
+    pub(crate) fn mean(&self) -> Option<Duration> {
+        (self.count() > 0).then(|| Duration::from_nanos(self.histogram.mean() as u64))
     }
 
     pub(crate) fn record_many(&mut self, nanos: u64, count: u64) {
@@ -66,11 +85,25 @@ impl Latencies {
 }
 
 /// A series of histograms in HdrHistogram's interval log format, with values in nanoseconds.
-pub(crate) struct HistogramLog(Vec<u8>);
+///
+/// Each histogram is written at once, so an interrupted benchmark keeps its finished runs. The
+/// default log has no file, and discards its histograms.
+#[derive(Default)]
+pub(crate) struct HistogramLog {
+    path: Option<PathBuf>,
+    has_header: bool,
+}
 
 impl HistogramLog {
-    pub(crate) fn new() -> Self {
-        Self(b"#[Histogram log format version 1.3]\n".to_vec())
+    /// Checks that `path` is writable. An existing file is replaced only by the first histogram.
+    pub(crate) fn open(path: Option<&Path>) -> Result<Self, String> {
+        if let Some(path) = path {
+            append(path, &[]).map_err(|error| write_error(path, &error))?;
+        }
+        Ok(Self {
+            path: path.map(Path::to_owned),
+            has_header: false,
+        })
     }
 
     /// Adds the latencies of an interval that has just ended. The words of `label` become its tag.
@@ -80,30 +113,32 @@ impl HistogramLog {
         duration: Duration,
         latencies: &Latencies,
     ) -> Result<(), Box<dyn Error>> {
+        let Some(path) = &self.path else {
+            return Ok(());
+        };
         let words = label.split(|letter: char| !letter.is_alphanumeric());
         let tag = Vec::from_iter(words.filter(|word| !word.is_empty())).join("-");
         let start = UNIX_EPOCH.elapsed()?.saturating_sub(duration);
+        let mut line = Vec::new();
         IntervalLogWriterBuilder::new()
-            .begin_log_with(&mut self.0, &mut V2DeflateSerializer::new())?
+            .begin_log_with(&mut line, &mut V2DeflateSerializer::new())?
             .write_histogram(&latencies.histogram, start, duration, Tag::new(&tag))?;
-        Ok(())
+        if !self.has_header {
+            fs::write(path, "#[Histogram log format version 1.3]\n")
+                .map_err(|error| write_error(path, &error))?;
+            self.has_header = true;
+        }
+        Ok(append(path, &line).map_err(|error| write_error(path, &error))?)
     }
+}
 
-    /// Checks that `path` is writable, and leaves an existing file as it is.
-    pub(crate) fn check_path(path: &Path) -> Result<(), String> {
-        let opened = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(path);
-        opened
-            .map(drop)
-            .map_err(|error| format!("cannot write {}: {error}", path.display()))
-    }
+fn append(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::options().create(true).append(true).open(path)?;
+    file.write_all(bytes)
+}
 
-    pub(crate) fn save(&self, path: &Path) -> Result<(), String> {
-        std::fs::write(path, &self.0)
-            .map_err(|error| format!("cannot write {}: {error}", path.display()))
-    }
+fn write_error(path: &Path, error: &io::Error) -> String {
+    format!("cannot write {}: {error}", path.display())
 }
 
 /// Converts nanoseconds to microseconds, rounded to one decimal because further digits are noise.
@@ -125,6 +160,20 @@ mod tests {
         assert!((latencies.max_us() - 1000.0).abs() < 1.0);
         assert!(latencies.known_quantile_us(0.999).is_some());
         assert_eq!(latencies.known_quantile_us(0.9999), None);
+    }
+
+    #[test]
+    fn a_log_replaces_the_old_file_with_its_first_run_and_writes_each_run_at_once() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = || fs::read_to_string(file.path()).unwrap();
+        fs::write(file.path(), "Tag=old\n").unwrap();
+        let mut log = HistogramLog::open(Some(file.path())).unwrap();
+        assert_eq!(read(), "Tag=old\n");
+        for runs in 1..=2 {
+            log.add("new", Duration::ZERO, &Latencies::new()).unwrap();
+            assert_eq!(read().matches("Tag=new").count(), runs);
+            assert!(!read().contains("Tag=old"));
+        }
     }
 
     #[test]

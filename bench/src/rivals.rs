@@ -69,9 +69,7 @@ enum Measure {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
-    if let Some(path) = &arguments.histograms {
-        HistogramLog::check_path(path)?;
-    }
+    let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     let Arguments {
         systems,
         sources,
@@ -104,6 +102,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         );
     }
     let mut sweep = Sweep::new(method);
+    sweep.histograms = histograms;
     sweep.expects_overload = true;
     if arguments.measure == Measure::Delivery {
         let subjects = running
@@ -131,8 +130,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         }
     }
     output::print_line(*json, table::markdown(&Summary(&sweep.runs).table()));
-    if let Some(path) = &arguments.histograms {
-        sweep.histograms.save(path)?;
-    }
     output::finish(*json, &sweep.runs)
 }

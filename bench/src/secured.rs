@@ -66,6 +66,7 @@ impl Listener {
     fn plan(clients: usize, seconds: f64) -> Plan {
         Plan {
             key: None,
+            budget: Default::default(),
             clients,
             rate: None,
             record_size: 256,

@@ -167,6 +167,7 @@ fn measure(
 ) -> Result<(), Box<dyn Error>> {
     let plan = |clients, rate| Plan {
         key: None,
+        budget: Default::default(),
         clients,
         rate,
         record_size: arguments.record_size,
@@ -231,7 +232,7 @@ fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) ->
     let p50 = ratios(&|block| block.quantile_us(0.5));
     let mut all = Latencies::new();
     own.iter().for_each(|block| all.add(block));
-    let seconds = plan.duration.as_secs_f64() * own.len() as f64;
+    let seconds: f64 = own.iter().map(|block| plan.seconds_of(block)).sum();
     Row {
         setting: setting.to_owned(),
         delay_ms: None,
@@ -288,6 +289,7 @@ mod tests {
     fn ratios_are_taken_within_rounds() {
         let plan = Plan {
             key: None,
+            budget: Default::default(),
             clients: 1,
             rate: None,
             record_size: 256,

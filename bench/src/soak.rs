@@ -55,9 +55,7 @@ struct Interval {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
-    if let Some(path) = &arguments.histograms {
-        HistogramLog::check_path(path)?;
-    }
+    let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     let quorum = DefaultQuorum::start(&arguments.home.setup())?;
     quorum.retain(arguments.retention)?;
     let plan = Plan {
@@ -88,7 +86,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     };
     std::thread::scope(|scope| {
         let generator = scope.spawn(generate);
-        let rows = observe(arguments, &quorum, length, intervals)?;
+        let rows = observe(arguments, &quorum, length, intervals, histograms)?;
         generator
             .join()
             .map_err(|_| "the load generator panicked")??;
@@ -101,8 +99,9 @@ fn observe(
     quorum: &DefaultQuorum,
     length: Duration,
     intervals: Receiver<Latencies>,
+    mut histograms: HistogramLog,
 ) -> Outcome<Vec<Interval>> {
-    let (mut rows, mut histograms) = (Vec::new(), HistogramLog::new());
+    let mut rows = Vec::new();
     for (number, latencies) in (1..).zip(intervals) {
         histograms.add("soak", length, &latencies)?;
         let mut memory_mib = 0.0;
@@ -136,9 +135,6 @@ fn observe(
             format!("{end_s:6.0} s: p50 {p50_us} us, p99 {p99_us} us, {sizes}"),
         );
         rows.push(row);
-    }
-    if let Some(path) = &arguments.histograms {
-        histograms.save(path)?;
     }
     Ok(rows)
 }

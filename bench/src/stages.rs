@@ -62,6 +62,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     for &clients in &arguments.clients {
         let plan = Plan {
             key: None,
+            budget: Default::default(),
             clients,
             rate: None,
             record_size: 256,

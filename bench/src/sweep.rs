@@ -114,7 +114,7 @@ impl<'a> Sweep<'a> {
     pub(crate) fn new(method: &'a Method) -> Self {
         Self {
             method,
-            histograms: HistogramLog::new(),
+            histograms: HistogramLog::default(),
             runs: Vec::new(),
             expects_overload: false,
         }

@@ -2,6 +2,7 @@
 
 use super::session::Topic;
 use quorate_client::blocking_client::BlockingClient;
+use quorate_raft::NodeId;
 use quorate_security::ClientSecurity;
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
@@ -21,6 +22,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The connection details of the leader that receives the load.
 pub(crate) struct Leader {
+    pub(crate) id: NodeId,
     /// The address of the leader's client listener, as `HOST:PORT`.
     pub(crate) address: String,
     pub(crate) topic: Topic,
@@ -95,14 +97,21 @@ pub(super) fn split_address(address: &str) -> Result<(&str, u16), Box<dyn Error>
     Ok(parts.ok_or_else(|| format!("{address} is no HOST:PORT"))?)
 }
 
+pub(super) fn connect(
+    server: &str,
+    security: &ClientSecurity,
+) -> Result<BlockingClient, Box<dyn Error>> {
+    let (host, port) = split_address(server)?;
+    let client = BlockingClient::connect(host, port, "quorate-bench", RESPONSE_TIMEOUT, security);
+    Ok(client?)
+}
+
 fn ask(
     server: &str,
     topic: &str,
     security: &ClientSecurity,
 ) -> Result<MetadataResponse, Box<dyn Error>> {
-    let (host, port) = split_address(server)?;
-    let mut client =
-        BlockingClient::connect(host, port, "quorate-bench", RESPONSE_TIMEOUT, security)?;
+    let mut client = connect(server, security)?;
     let request = MetadataRequest {
         topics: Some(vec![MetadataTopicRequest {
             name: Some(topic.to_owned()),
@@ -135,6 +144,7 @@ fn leader_of(
         .find(|broker| broker.node_id == partition.leader_id);
     let leader = leader.ok_or("no leader is known at the moment")?;
     Ok(Leader {
+        id: leader.node_id,
         address: match leader.host.contains(':') {
             true => format!("[{}]:{}", leader.host, leader.port),
             false => format!("{}:{}", leader.host, leader.port),

@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Instant;
 
-#[derive(Clone, Copy, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 pub(super) enum Call {
     /// Append one record
     Append,
@@ -48,13 +48,14 @@ async fn append(client: &Client, plan: &Plan) -> Outcome<Latencies> {
     let task = |_| {
         let (client, latencies) = (client.clone(), Rc::clone(&latencies));
         let value = vec![b'v'; plan.record_size];
+        let budget = plan.budget.clone();
         let keyed = plan
             .key
             .map(|key| batch_with(Some(key), plan.record_size).map(Bytes::from));
         async move {
             let keyed = keyed.transpose()?;
             let (mut offsets, mut start) = (Vec::new(), Instant::now());
-            while start < end {
+            while start < end && budget.take() {
                 let batch = keyed.clone().unwrap_or_else(|| batch([&value]));
                 offsets.push(client.append(batch).await?);
                 let now = Instant::now();

@@ -296,7 +296,8 @@ impl<'a> Load<'a> {
     fn is_over(&self) -> bool {
         let schedule = self.schedule.as_ref();
         let next = schedule.map_or_else(Instant::now, |schedule| schedule.next);
-        next >= self.window.end && self.started.iter().all(Option::is_none)
+        let has_ended = next >= self.window.end || self.plan.budget.has_run_out();
+        has_ended && self.started.iter().all(Option::is_none)
     }
 
     /// Starts the open-loop commits that are due, and returns how long the caller may sleep.
@@ -411,7 +412,9 @@ impl<'a> Load<'a> {
     fn on_client_idle(&mut self, client: usize, now: Instant) -> Result<(), Box<dyn Error>> {
         match &mut self.schedule {
             Some(schedule) => schedule.free.push(client),
-            None if now < self.window.end => self.produce(client, Instant::now())?,
+            None if now < self.window.end && self.plan.budget.take() => {
+                self.produce(client, Instant::now())?
+            }
             None => {}
         }
         Ok(())

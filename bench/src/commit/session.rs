@@ -36,6 +36,7 @@ fn advice_for(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::TOPIC_AUTHORIZATION_FAILED => ". Allow this user to WRITE to the topic",
         ErrorCode::MESSAGE_TOO_LARGE => ". Lower --record-size",
+        ErrorCode::POLICY_VIOLATION => ". Check log.max.bytes and conditions.keys.max",
         _ => "",
     }
 }

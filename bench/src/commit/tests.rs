@@ -37,6 +37,7 @@ fn start_server(response: Answer) -> Leader {
         id: Uuid([7; 16]),
     };
     Leader {
+        id: 1,
         address,
         topic,
         security: Default::default(),
@@ -92,6 +93,7 @@ fn produced(request: &ProduceRequest, response: (ErrorCode, Offset)) -> ProduceR
 fn plan(clients: usize) -> Plan {
     Plan {
         key: None,
+        budget: Default::default(),
         clients,
         rate: None,
         record_size: 100,
@@ -197,4 +199,29 @@ fn open_loop_counts_what_a_stall_kept_from_being_asked() {
     let open = late(Some(1_000.0));
     // About 60 commits were due during the first 60 ms of the stall.
     assert!(open >= 50, "{open} commits were late");
+}
+
+#[test]
+fn an_open_loop_that_falls_behind_reports_the_rate_that_it_achieved() {
+    let plan = Plan {
+        rate: Some(1000.0),
+        ..Plan::one_client(1.0)
+    };
+    // A commit is due every millisecond, but the server finishes one every 10 ms.
+    let mut latencies = crate::latency::Latencies::new();
+    (0..1000).for_each(|number| latencies.record(Duration::from_millis(10 + 9 * number)));
+    assert_eq!(super::figures(&plan, &latencies).commits_per_s, 100.0);
+}
+
+#[test]
+fn a_closed_loop_ends_when_its_budget_runs_out() {
+    let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
+    let plan = Plan {
+        budget: super::Budget::of(10),
+        warm_up: Duration::ZERO,
+        duration: Duration::from_secs(20),
+        ..plan(4)
+    };
+    assert_eq!(load::run(&leader, &plan).unwrap().count(), 10);
+    assert!(plan.budget.has_run_out());
 }

@@ -34,6 +34,7 @@ impl Contestant {
         };
         let plan = Plan {
             key: None,
+            budget: Default::default(),
             clients: 16,
             rate: None,
             record_size: 256,

@@ -437,6 +437,7 @@ fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
     let leader = quorum.leader()?;
     let plan = Plan {
         key: None,
+        budget: Default::default(),
         clients: FLAME_CLIENTS,
         rate: None,
         record_size: 256,

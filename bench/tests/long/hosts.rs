@@ -1,21 +1,10 @@
-//! Tests `hosts` through real ssh servers, and `commit` against a secured quorum.
+//! Tests `hosts` through real ssh servers.
 
-use crate::common::bench;
+use crate::common::{BENCH, succeeds};
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
-use quorate_testbed::Cluster;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
-
-const BENCH: &str = env!("CARGO_BIN_EXE_quorate-bench");
-
-fn succeeds(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{command:?}: {said}");
-    said
-}
+use std::process::Command;
 
 #[test]
 fn three_hosts_are_measured_and_left_as_they_were() {
@@ -47,75 +36,4 @@ fn three_hosts_are_measured_and_left_as_they_were() {
             read(&format!("{name}.csv")).lines().count() - 1
         );
     }
-}
-
-#[test]
-fn commit_logs_in_to_a_compacted_log_and_announces_its_size() {
-    let mut cluster: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "dev-").unwrap();
-    let (dir, port) = (cluster.directory().join("data"), cluster.base_port());
-    // Under cargo, any benchmark first builds `quorate` next to itself.
-    bench(&[
-        "commit",
-        "--clients=1",
-        "--seconds=0.01",
-        "--warmup-seconds=0",
-    ]);
-    let quorate = || Command::new(Path::new(BENCH).with_file_name("quorate"));
-    let mut dev = quorate();
-    dev.args([
-        "dev",
-        "--secure",
-        "--voters=1",
-        "--json",
-        &format!("--base-port={port}"),
-        "--dir",
-    ]);
-    cluster
-        .spawn(0, dev.arg(&dir).stdout(Stdio::piped()))
-        .unwrap();
-    let mut ready = BufReader::new(cluster.process_mut(0).unwrap().stdout.take().unwrap());
-    ready.read_line(&mut String::new()).unwrap();
-    let access = [
-        format!("--bootstrap-server=127.0.0.1:{port}"),
-        format!(
-            "--command-config={}",
-            dir.join("certs/client.properties").display()
-        ),
-    ];
-    succeeds(
-        quorate()
-            .args(["quorum", "policy", "--set=cleanup.policy=compact"])
-            .args(&access),
-    );
-
-    let commit = |load: &str| {
-        let words = [
-            "commit",
-            "--clients=4",
-            "--seconds=0.5",
-            "--warmup-seconds=0",
-            load,
-        ];
-        succeeds(Command::new(BENCH).args(words).args(&access))
-    };
-    let said = commit("--rate=1000");
-    assert!(
-        said.contains("is compacted") && said.contains("about 500 records, or 0.2 MB"),
-        "{said}"
-    );
-    commit("--library=append");
-
-    succeeds(
-        quorate()
-            .args(["put", "key-00000000", "precious"])
-            .args(&access),
-    );
-    commit("--library=conditional-put");
-    let kept = quorate()
-        .args(["get", "key-00000000"])
-        .args(&access)
-        .output()
-        .unwrap();
-    assert_eq!(kept.stdout.trim_ascii(), b"precious");
-    cluster.stop(0).unwrap();
 }

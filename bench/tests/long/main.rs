@@ -2,6 +2,7 @@
 
 mod common;
 mod costs;
+mod existing;
 mod failover;
 mod floor;
 mod hosts;

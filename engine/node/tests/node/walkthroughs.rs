@@ -103,7 +103,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     (
         "docs/benchmarks.md",
         "A running quorum",
-        "needs quorate-bench: bench/tests/long/hosts.rs runs it",
+        "needs quorate-bench: bench/tests/long/existing.rs runs it",
     ),
     (
         "docs/benchmarks.md",
