@@ -9,7 +9,11 @@ use std::error::Error;
 const INTRODUCTION: &str = "\
 # etcd's API
 
-This page compares [`quorate-etcd`](../docs/etcd.md) with etcd on equal work.\n\n";
+This page compares [`quorate-etcd`](../docs/etcd.md) with etcd on the same calls.
+
+**The rows on kills and hangs mostly compare default timeouts.** Quorate's shorter timeout also
+replaces a leader that only stalls. The 7 s of the single client are etcd's request timeout, and a
+client that retries sooner does not wait that long.\n\n";
 
 const METHOD: &str = "\
 - Each system has three members with a quota of 4 GiB and its defaults. They share the CPUs and the
@@ -22,7 +26,7 @@ const METHOD: &str = "\
 - New clusters get the keys, of 16 bytes each and in their order. Memory is the resident size of a
   member. That of etcd includes the pages of its file that it has touched, which Linux can reclaim.
 - A **start** follows SIGKILL of a follower, with a warm page cache. It ends with a linearizable
-  Range. Faults and starts have three rounds.\n";
+  Range. Faults and starts have three rounds. The memory after the load is from a single load.\n";
 
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let (rounds, ms) = (report.either("5", "1"), report.either("600", "200"));

@@ -14,7 +14,9 @@ const INTRODUCTION: &str = "\
 
 This page compares [conditional puts and reads by key](../docs/keys.md) with those of etcd and NATS.
 It also shows the cost of many keys. Below 1, a ratio of p50 is a gain, and a ratio of rates is a
-loss.\n\n";
+loss. The protocols and features differ here: etcd also pays for gRPC and an ordered index with
+revisions. [etcd.md](etcd.md) compares both through the same API, where the ratios are much
+smaller.\n\n";
 
 const CALLS_METHOD: &str = "\
 A figure is the median of the rounds, with the lowest and the highest one. A ratio is the median of

@@ -15,7 +15,11 @@ use clap::ValueEnum;
 use parts::{Part, SYSTEMS};
 use std::fs;
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The pause before each run. A virtual machine can stall for seconds after the previous run has
+/// freed gigabytes of memory, which would count against the system that runs next.
+const REST: Duration = Duration::from_secs(20);
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (arguments, start) = (report.arguments, Instant::now());
@@ -97,6 +101,9 @@ fn hold(report: &Report<'_>, system: System, searched: &[Figures]) -> Vec<Figure
 /// Runs one part on one system in a subprocess, so that its memory is released afterwards. A
 /// failure is returned as a row.
 fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) -> Vec<Figures> {
+    if !report.arguments.quick {
+        std::thread::sleep(REST);
+    }
     let limit_seconds = part.seconds_max();
     let (arguments, name) = (report.arguments, part.name_with(system));
     let run = || -> Outcome<Vec<Figures>> {

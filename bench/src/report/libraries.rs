@@ -11,7 +11,8 @@ const INTRODUCTION: &str = "\
 
 This page compares [`quorate-engine`](../docs/embedding.md) with the Raft libraries openraft and
 dragonboat. `socket` is a commit of a client on three plain Quorate servers. `control` is a second
-embedded quorum, so its ratios show the noise.\n\n";
+embedded quorum, so its ratios show the noise. A ratio proves nothing unless it is further from 1
+than the control's. Both rivals are development versions, which the method names.\n\n";
 
 const METHOD: &str = "\
 - Each system has three processes, TCP on loopback, and an fsync before it acknowledges. They share

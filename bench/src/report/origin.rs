@@ -93,9 +93,11 @@ pub(super) fn build_name() -> String {
     name_of(commit())
 }
 
-/// Describes when and where parts were measured, with one paragraph for consecutive equal origins.
+/// Describes when and where parts were measured, with one paragraph for equal origins.
 pub(super) fn paragraphs(origins: &[Origin]) -> String {
-    let groups = origins.chunk_by(|one, next| one.to_string() == next.to_string());
+    let mut sorted = origins.to_vec();
+    sorted.sort_by_cached_key(Origin::to_string);
+    let groups = sorted.chunk_by(|one, next| one.to_string() == next.to_string());
     let paragraphs = groups.map(|group| {
         let parts = Vec::from_iter(group.iter().map(|origin| origin.part.as_str()));
         match group.len() == origins.len() {

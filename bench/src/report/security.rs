@@ -7,7 +7,8 @@ use std::error::Error;
 const INTRODUCTION: &str = "\
 # Encryption
 
-This page compares an encrypted client listener (TLS 1.3) to a plain one of the same quorum.\n\n";
+This page compares an encrypted client listener (TLS 1.3) to a plain one of the same quorum.
+It does not measure TLS between the voters, logins or ACLs.\n\n";
 
 const METHOD: &str = "\
 Both listeners get the same work in turns. A ratio is the median of the ratios of all rounds. The

@@ -35,7 +35,9 @@ const STARTS: &str = "\
 ## Starts after a kill
 
 The only voter of a quorum is killed and starts again. The time ends with the response to the first
-append. Before each start the file system's caches are dropped.\n\n";
+append, and includes the client's backoff between its attempts, so it moves in steps.
+Before each start the file system's caches are dropped. This log has no key index, whose
+[rebuilding takes longer](keys.md#many-keys).\n\n";
 
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {

@@ -35,10 +35,12 @@ engine and a bare io_uring do the same writes and fsyncs on the same CPU, in alt
 ratio is the median over all pairs of blocks.\n\n";
 
 const REASONS: &str = "
-The ratio compares latencies, and bandwidths where groups follow each other without a pause. One
-at a time, most larger groups have higher ratios. The bare ring writes a buffer that is ready, while
-the engine first copies all batches and computes the checksum of the group. Without a pause, the
-engine does that while the disk works on the group before.\n\n";
+The ratio compares latencies, so lower is better. In the last row, where groups follow each other
+without a pause, it compares bandwidths, so higher is better.
+
+One at a time, most larger groups have higher ratios. The bare ring writes a buffer that is ready,
+while the engine first copies all batches and computes the checksum of the group. Without a pause,
+the engine does that while the disk works on the group before.\n\n";
 
 /// The raw results from which the storage report is written.
 struct Measured {

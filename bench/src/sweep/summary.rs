@@ -81,6 +81,14 @@ impl Figure {
     fn cost(self, value: f64) -> f64 {
         if self == Self::Rate { -value } else { value }
     }
+
+    /// Returns whether every run of `one` is better than every run of `other`.
+    fn is_ahead(self, one: Spread, other: Spread) -> bool {
+        match self {
+            Self::Rate => one.lowest > other.highest,
+            _ => one.highest < other.lowest,
+        }
+    }
 }
 
 /// The median and range of repeated measurements.
@@ -228,19 +236,24 @@ impl Summary<'_> {
         table
     }
 
-    /// Returns in how many cells no rival is faster, as in "3 of 4". Only cells with a rival count.
-    pub(crate) fn wins(&self, ours: &str, rivals: &[&str]) -> String {
-        let has_rival = |cell: &_| {
-            rivals
-                .iter()
-                .any(|rival| self.spread(rival, *cell).is_some())
-        };
-        let cells = self.cells().filter(has_rival).count();
-        let losses = self.losses(ours, rivals);
-        let lost = losses[1..]
-            .chunk_by(|one, next| one[..2] == next[..2])
-            .count();
-        format!("{} of {cells}", cells - lost)
+    /// Says in how many cells `ours` is ahead of all `rivals`, or behind one of them, without an
+    /// overlap of the ranges. Only cells with a rival count, and a load that `ours` has not reached
+    /// is a loss.
+    pub(crate) fn standing(&self, ours: &str, rivals: &[&str]) -> String {
+        let (mut ahead, mut behind, mut undecided) = (0, 0, 0);
+        for cell @ (_, figure) in self.cells() {
+            let others = Vec::from_iter(rivals.iter().filter_map(|rival| self.spread(rival, cell)));
+            let wins = |own| others.iter().all(|other| figure.is_ahead(own, *other));
+            let loses = |own| others.iter().any(|other| figure.is_ahead(*other, own));
+            match self.spread(ours, cell) {
+                _ if others.is_empty() => {}
+                Some(own) if wins(own) => ahead += 1,
+                Some(own) if !loses(own) => undecided += 1,
+                _ => behind += 1,
+            }
+        }
+        let cells = ahead + behind + undecided;
+        format!("ahead in {ahead} of {cells} cells and behind in {behind}")
     }
 
     /// Draws latency by offered load, with a panel for each percentile.
@@ -308,6 +321,15 @@ mod tests {
             "5,000 (4,000 to 9,000)",
         ];
         assert_eq!(losses[1..], [expected]);
-        assert_eq!(Summary(&runs).wins("ours", &["rival", "loser"]), "0 of 1");
+        for (system, rivals, ahead, behind) in [
+            ("ours", &["rival", "loser"][..], 0, 0),
+            ("rival", &["ours"], 0, 0),
+            ("ours", &["loser"], 1, 0),
+            ("loser", &["ours"], 0, 1),
+            ("absent", &["loser"], 0, 1),
+        ] {
+            let expected = format!("ahead in {ahead} of 1 cells and behind in {behind}");
+            assert_eq!(Summary(&runs).standing(system, rivals), expected);
+        }
     }
 }

@@ -78,7 +78,7 @@ fn held(report: &Report<'_>, parts: &Parts) -> String {
                 run.nodes.to_string(),
                 match run.holds() {
                     true => "**yes**".to_owned(),
-                    false => format!("no ({})", ending(run)),
+                    false => format!("no ({})", shortfall(run)),
                 },
                 shown(run.seconds),
                 run.compacts.to_string(),
@@ -135,17 +135,23 @@ fn largest(parts: &Parts) -> String {
 
 /// Describes why the search for the largest cluster stopped at the step `last`.
 fn ending(last: &Figures) -> String {
-    let (nodes, p99) = (last.nodes, shown(last.write_p99_ms));
-    let reason = match &last.failure {
-        _ if last.holds() => return "no larger size was tried".to_owned(),
-        Some(failure) => format!("{nodes} nodes: {}", failure.replace('|', "/")),
-        None if last.abandoned > 0 => format!("{nodes} nodes: {} calls failed", last.abandoned),
-        None => format!("{nodes} nodes: p99 {p99} ms"),
+    match last.holds() {
+        true => "no larger size was tried".to_owned(),
+        false => format!("{} nodes: {}", last.nodes, shortfall(last)),
+    }
+}
+
+/// Describes why `run` does not hold.
+fn shortfall(run: &Figures) -> String {
+    let reason = match &run.failure {
+        Some(failure) => failure.replace('|', "/"),
+        None if run.abandoned > 0 => format!("{} calls failed", run.abandoned),
+        None => format!("p99 {} ms", shown(run.write_p99_ms)),
     };
-    match last.is_generator_late() {
+    match run.is_generator_late() {
         true => format!(
             "{reason}; **the generator was {} ms late**",
-            shown(last.late_p99_ms)
+            shown(run.late_p99_ms)
         ),
         false => reason,
     }

@@ -33,15 +33,15 @@ Every system has three nodes on this machine. Records have 256 bytes. Kafka has 
 and `acks=all`; \"flushed\" means `flush.messages=1`. NATS has a JetStream stream with three
 replicas and `sync_interval: always`. `echo` is a server that only responds, without a disk and
 without other nodes. These runs are short, so use [the comparison](comparison.md) for speed.
-Rows with librdkafka use that client in place of the load generator.\n\n";
+Rows with librdkafka use that client in place of the load generator, with up to five batches in
+flight. The comparison also tries one batch, which can be almost twice as fast for Kafka.\n\n";
 
 const OPEN: &str = "
 ### At a given rate
 
 A commit starts when it is due, even if earlier ones have no response yet, and its latency counts
 from then. Systems that cannot reach a rate have no row. Kafka's raft server generates its own
-load, and reports the 75th percentile in place of the median. Each of its rows follows the Quorate
-row of the same turns.\n\n";
+load, and reports no median. Each of its rows follows the Quorate row of the same turns.\n\n";
 
 /// Writes the tables and plots.
 pub(super) fn write(out: &mut String, figures: &Figures) -> Written {
@@ -71,16 +71,13 @@ pub(super) fn write(out: &mut String, figures: &Figures) -> Written {
         ]);
     }
     out.push_str(OPEN);
-    *out += &table::header(&["commits/s", "system", "p50 us", "p99 us"]);
+    *out += &table::header(&["commits/s", "system", "p50 us", "p75 us", "p99 us"]);
     for row in rows.iter().filter(|row| row["loop"] == "open") {
-        let median = match &row["p50_us"] {
-            Value::Null => format!("{} (p75)", number(row, "p75_us", 0)),
-            _ => number(row, "p50_us", 0),
-        };
         *out += &table::line(&[
             number(row, "load", 0),
             words(row, "name").to_owned(),
-            median,
+            number(row, "p50_us", 0),
+            number(row, "p75_us", 0),
             number(row, "p99_us", 0),
         ]);
     }
@@ -102,15 +99,12 @@ fn faster(out: &mut String, rows: &[Value]) -> Written {
     };
     let percentiles = [("p50", "p50_us"), ("p99", "p99_us"), ("p99.9", "p999_us")];
     let mut is_empty = true;
-    // The `kafka-raft` comparison adds more Quorate rows for the same load, so use only the first.
-    let is_first = |row: &&Value| {
-        rows.iter()
-            .find(|one| one["name"] == "quorate" && is_same(one, row))
-            == Some(row)
-    };
-    for ours in rows.iter().filter(is_first) {
-        let others = rows.iter().filter(|row| is_same(row, ours));
-        for other in others.filter(|row| !is_ours(row)) {
+    for (index, other) in rows.iter().enumerate().filter(|(_, row)| !is_ours(row)) {
+        // A load can have several Quorate rows. The last one before `other` took turns with it.
+        // Systems that run one after the other can also come before Quorate.
+        let is_partner = |row: &&Value| row["name"] == "quorate" && is_same(row, other);
+        let before = rows[..index].iter().rfind(is_partner);
+        if let Some(ours) = before.or_else(|| rows.iter().find(is_partner)) {
             for (percentile, key) in percentiles {
                 let (own, their) = (ours[key].as_f64(), other[key].as_f64());
                 if let (Some(own), Some(their)) = (own, their)
@@ -151,15 +145,20 @@ mod tests {
                    "p50_us": p50_us, "p99_us": p99_us})
         };
         let rows = [
-            row("quorate", 1.0, 400.0, 900.0),
             row("etcd", 1.0, 1300.0, 800.0),
+            row("quorate", 1.0, 400.0, 900.0),
             row("echo", 1.0, 50.0, 90.0),
             row("etcd", 4.0, 100.0, 200.0),
+            row("quorate", 1.0, 400.0, 5000.0),
+            row("kafka-raft", 1.0, 700.0, 2000.0),
         ];
         let mut text = String::new();
         faster(&mut text, &rows).unwrap();
         let listed: Vec<&str> = text.lines().filter(|line| line.starts_with('-')).collect();
-        let expected = "- etcd, 1 in flight, 256 bytes: p99 800 us, Quorate 900 us";
-        assert_eq!(listed, [expected]);
+        let expected = [
+            "- etcd, 1 in flight, 256 bytes: p99 800 us, Quorate 900 us",
+            "- kafka-raft, 1 in flight, 256 bytes: p99 2000 us, Quorate 5000 us",
+        ];
+        assert_eq!(listed, expected);
     }
 }

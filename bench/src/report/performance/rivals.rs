@@ -118,8 +118,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
             [] => "",
             _ => SOAK_ROW,
         },
-        log_wins = logs.wins(QUORATE, &[AERON, NATS, KAFKA]),
-        store_wins = stores.wins(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
+        log_standing = logs.standing(QUORATE, &[AERON, NATS, KAFKA]),
+        store_standing = stores.standing(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
         logs = markdown(&logs.headline("logs", &HEADLINE)),
         stores = markdown(&stores.headline("stores", &STORES_HEADLINE)),
     );
