@@ -1,6 +1,6 @@
 //! Tests that misuse of the API returns an error that names the cause, and loses no data.
 
-use crate::quorum::{Counter, Flaw, Quorum, add, commit, count, counter, when_available};
+use crate::quorum::{Counter, Flaw, Quorum, add, commit, count, counter, fill, when_available};
 use quorate_engine::{Committed, Config, Error, Node, Snapshot, StateMachine};
 use std::io;
 use std::net::TcpListener;
@@ -64,7 +64,7 @@ fn a_proposal_that_is_too_large_is_invalid() {
 fn a_rejected_snapshot_stays() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
-    quorum.fill(0, &node);
+    fill(&node);
     let before = count(&node);
     drop(node);
     assert_refused(

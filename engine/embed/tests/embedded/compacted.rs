@@ -1,6 +1,6 @@
 //! Tests a compacted state machine, whose snapshot is the latest record of each key.
 
-use crate::quorum::{Quorum, commit, read};
+use crate::quorum::{Quorum, commit, fill_until_trimmed, read};
 use quorate_engine::{Committed, Config, Node, Record, Snapshot, StateMachine};
 use quorate_testbed::wait_for;
 use std::collections::BTreeSet;
@@ -65,7 +65,7 @@ fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
     put(&nodes[1], "deleted", Some(b"value"));
     network.cut_off(1, [0]);
     let fill = || put(&nodes[0], "kept", Some(&[0; 20_000]));
-    quorum.fill_until_trimmed(0, fill);
+    fill_until_trimmed(&nodes[0], fill);
     put(&nodes[0], "deleted", None);
     wait_for("the expiry", || {
         fill();
@@ -77,7 +77,7 @@ fn a_replica_that_missed_an_expired_tombstone_loses_the_key() {
             .any(lacks_key)
             .then_some(())
     });
-    quorum.fill_until_trimmed(0, fill);
+    fill_until_trimmed(&nodes[0], fill);
     network.break_connections(1);
     network.heal();
     let seen = read(&nodes[1], |state| (state.keys.clone(), state.tombstones));

@@ -2,7 +2,7 @@
 
 use crate::comparisons::{assert_survives_majority, check_states, wait_for_agreement};
 use crate::quorum::{
-    FLAW, Flaw, Quorum, add, commit, count, counter, leader, metric, when_available,
+    FLAW, Flaw, Quorum, add, commit, count, counter, fill, leader, metric, when_available,
 };
 use quorate_engine::{Committed, Error, Fault, Node, Save, Snapshot, StateMachine};
 use quorate_testbed::wait_for;
@@ -136,13 +136,13 @@ fn an_alarm_outlasts_copies_and_restarts_until_its_file_is_removed() {
     });
 
     // Node 2 and then node 1 fall behind, and copy the wrong state of the leader.
-    quorum.fill(0, &nodes[0]);
+    fill(&nodes[0]);
     nodes.push(quorum.start(2, None));
     assert_eq!(count(&nodes[2]), count(&nodes[0]));
     drop(nodes.remove(1));
     when_available(|| nodes[0].transfer_leadership(0)).unwrap();
-    quorum.fill(0, &nodes[0]);
-    quorum.fill(0, &nodes[0]);
+    fill(&nodes[0]);
+    fill(&nodes[0]);
     nodes.insert(1, Node::start(quorum.config(1), counter(None)).unwrap());
     assert_eq!(count(&nodes[1]), count(&nodes[0]));
 

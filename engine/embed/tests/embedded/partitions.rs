@@ -1,6 +1,6 @@
 //! Tests proposals and reads during network partitions.
 
-use crate::quorum::{Counter, Quorum, add, count, leader, with_long_timeout};
+use crate::quorum::{Counter, Quorum, add, count, fill, leader, with_long_timeout};
 use quorate_engine::{Error, Node, Proposal};
 use quorate_testbed::{FailureDetection, Way, wait_for};
 use std::time::Duration;
@@ -88,7 +88,7 @@ fn a_proposal_that_a_loaded_snapshot_covers_is_unknown() {
     let open = nodes[proposer].propose(with_long_timeout("+1"));
     wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(proposer as i32, 0..3);
-    quorum.fill(first as u16, &nodes[first]);
+    fill(&nodes[first]);
     let total = add(&nodes[first]);
     network.break_connections(proposer as i32);
     network.heal();

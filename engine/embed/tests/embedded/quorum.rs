@@ -259,21 +259,24 @@ impl Quorum {
             .filter(|path| path.to_string_lossy().ends_with(end))
             .collect()
     }
+}
 
-    /// Proposes on `node` until voter `id` has replaced its current segments with a snapshot.
-    pub fn fill(&self, id: u16, node: &Node<Counter>) {
-        self.fill_until_trimmed(id, || _ = commit(node, vec![0; 20_000]));
-    }
+/// Proposes on `node` until it has replaced its current records with a snapshot.
+pub fn fill(node: &Node<impl StateMachine>) {
+    fill_until_trimmed(node, || _ = commit(node, vec![0; 20_000]));
+}
 
-    /// Calls `propose` until node `id` has deleted all segments that it has now.
-    pub fn fill_until_trimmed(&self, id: u16, propose: impl Fn()) {
+/// Calls `propose` until the log of `node` starts after all records that it has now.
+///
+/// The segment files do not show that moment. A node serves the records of a deleted segment from
+/// memory until the deletion is durable.
+pub fn fill_until_trimmed(node: &Node<impl StateMachine>, propose: impl Fn()) {
+    propose();
+    let end = metric(node, "kafka_server_raftmetrics_log_end_offset");
+    wait_for("a trimmed log", || {
         propose();
-        let segments = self.files(id, ".log");
-        wait_for("a trimmed log", || {
-            propose();
-            segments.iter().all(|path| !path.exists()).then_some(())
-        });
-    }
+        (metric(node, "quorate_log_start_offset") >= end).then_some(())
+    });
 }
 
 /// Waits until one of `nodes` leads, and returns its index.

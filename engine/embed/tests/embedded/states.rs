@@ -2,7 +2,8 @@
 
 use crate::comparisons::{assert_survives_majority, wait_for_agreement};
 use crate::quorum::{
-    Counter, FLAW, Flaw, Quorum, add, commit, count, counter, leader, read, when_available,
+    Counter, FLAW, Flaw, Quorum, add, commit, count, counter, fill, fill_until_trimmed, leader,
+    read, when_available,
 };
 use quorate_engine::{Fault, Node};
 use quorate_testbed::wait_for;
@@ -73,9 +74,9 @@ fn a_replica_that_differs_stops_at_the_next_check() {
 }
 
 /// Fills the log of voter `id`, but lets no node fall so far behind that it would load a snapshot.
-fn fill_in_lockstep(quorum: &Quorum, id: u16, nodes: &[Node<Counter>]) {
-    quorum.fill_until_trimmed(id, || {
-        commit(&nodes[usize::from(id)], vec![0; 20_000]);
+fn fill_in_lockstep(id: usize, nodes: &[Node<Counter>]) {
+    fill_until_trimmed(&nodes[id], || {
+        commit(&nodes[id], vec![0; 20_000]);
         nodes.iter().for_each(|node| _ = count(node));
     });
 }
@@ -87,13 +88,13 @@ fn a_copy_of_a_wrong_state_does_not_outvote_the_right_one() {
     add(&nodes.pop().unwrap());
     when_available(|| nodes[0].transfer_leadership(0)).unwrap();
     commit(&nodes[0], FLAW);
-    fill_in_lockstep(&quorum, 0, &nodes);
+    fill_in_lockstep(0, &nodes);
     nodes.push(quorum.start(2, None));
     assert_eq!(count(&nodes[2]), count(&nodes[0]));
-    fill_in_lockstep(&quorum, 2, &nodes);
+    fill_in_lockstep(2, &nodes);
     assert_survives_majority(&quorum, &nodes, 1);
     assert_eq!(count(&nodes[1]) + 1, count(&nodes[0]));
-    quorum.fill(1, &nodes[1]);
+    fill(&nodes[1]);
     let (new, kept) = (Quorum::of(1), quorum.dir(1).join("state-disputed.backup"));
     wait_for("the disputed snapshot", || kept.exists().then_some(()));
     assert!(count(&Node::start(new.config(0).restore_if_empty(kept), counter(None)).unwrap()) > 2);
@@ -103,12 +104,12 @@ fn a_copy_of_a_wrong_state_does_not_outvote_the_right_one() {
 fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
     let quorum = Quorum::of(3).with_admin_listener(0);
     let mut nodes = quorum.start_all();
-    fill_in_lockstep(&quorum, 0, &nodes);
+    fill_in_lockstep(0, &nodes);
     wait_for_agreement(&nodes);
     nodes.truncate(1);
     nodes.extend([1, 2].map(|id| quorum.start(id, Some(Flaw::RestoreForgets))));
     (1..3).for_each(|id| assert!(add(&nodes[id]) > 0));
-    fill_in_lockstep(&quorum, 1, &nodes);
+    fill_in_lockstep(1, &nodes);
     assert_survives_majority(&quorum, &nodes, 0);
     assert_eq!(count(&nodes[0]), count(&nodes[1]) + 1);
 }
@@ -117,7 +118,7 @@ fn two_wrong_restores_do_not_outvote_a_node_that_kept_running() {
 fn a_restart_and_a_new_observer_get_the_whole_state() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
-    quorum.fill(0, &node);
+    fill(&node);
     let before = add(&node);
     drop(node);
     let node = quorum.start(0, None);

@@ -1,7 +1,7 @@
 //! Tests upgrades and rollbacks of a state machine that can write its previous snapshot format.
 
 use crate::comparisons::check_states;
-use crate::quorum::{Quorum, commit, metric, read, when_available, with_long_timeout};
+use crate::quorum::{Quorum, commit, fill, metric, read, when_available, with_long_timeout};
 use quorate_engine::{Committed, Error, Node, Save, Snapshot, StateMachine};
 use quorate_testbed::{FailureDetection, wait_for};
 use std::io::{self, Read};
@@ -66,7 +66,7 @@ fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
     let quorum = old_quorum();
     let (canary, old) = (start::<2>(&quorum, 0), start::<1>(&quorum, 1));
     when_available(|| canary.transfer_leadership(0)).unwrap();
-    quorum.fill_until_trimmed(0, || _ = commit(&canary, vec![0; 20_000]));
+    fill(&canary);
     let (total, away) = (sum(&canary), start::<1>(&quorum, 2));
     assert_eq!(sum(&away), total);
     let Err(Error::NotCommitted(cause)) = canary.raise_version(2).wait() else {

@@ -1,6 +1,6 @@
 //! Tests voters that join, leave, lose their disk or are upgraded.
 
-use crate::quorum::{Counter, Quorum, add, commit, count, counter, with_long_timeout};
+use crate::quorum::{Counter, Quorum, add, commit, count, counter, fill, with_long_timeout};
 use quorate_engine::{Config, Fault, Node, Proposal};
 use quorate_testbed::{FailureDetection, wait_for};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::time::Duration;
 async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
-    quorum.fill(0, &first);
+    fill(&first);
     let total = first.propose(with_long_timeout("+1")).await.unwrap().output;
     let second = Node::start(quorum.joining(1), counter(None)).unwrap();
     assert_eq!(count(&second), total);
@@ -82,7 +82,7 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     let others = [1, 2].map(|id| Node::start(quorum.joining(id), counter(None)).unwrap());
-    quorum.fill(0, &first);
+    fill(&first);
     let [_, total] = others.each_ref().map(add);
     quorum.wait_for_bootstrap(0..3);
     let reassign = async || {

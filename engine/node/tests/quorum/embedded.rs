@@ -10,7 +10,7 @@ use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
 use quorate_security::ClientSecurity;
 use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
-use quorum::{Quorum, add, commit, count, counter, read};
+use quorum::{Quorum, add, commit, count, counter, fill, read};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn run(line: &str, input: &str) -> Finished {
@@ -80,7 +80,7 @@ fn clients_see_the_commands_and_append_only_admitted_records() {
 fn a_backup_under_load_restores_the_state_of_its_end() {
     let (old, new) = (Quorum::of(3), Quorum::of(3));
     let (nodes, backup, is_saved) = (old.start_all(), old.dir(9), AtomicBool::new(false));
-    old.fill(0, &nodes[0]);
+    fill(&nodes[0]);
     let propose = || commit(&nodes[1], vec![0; 2000]);
     let mut applied = vec![propose()];
     std::thread::scope(|scope| {
@@ -150,7 +150,7 @@ fn a_backup_without_a_saved_state_is_applied_once_at_each_restore() {
 fn a_recovered_survivor_keeps_the_state() {
     let quorum = Quorum::of(3);
     let nodes = quorum.start_all();
-    quorum.fill(0, &nodes[0]);
+    fill(&nodes[0]);
     let total = add(&nodes[0]);
     drop(nodes);
     recover(&quorum);
