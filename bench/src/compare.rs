@@ -200,15 +200,11 @@ fn measure<'a>(
         Loop::Open(rate) => (OPEN_LOOP_CLIENTS, Some(rate)),
     };
     let plan = Plan {
-        key: None,
-        budget: Default::default(),
         clients,
         rate,
         record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
-        duration: Duration::from_secs_f64(arguments.seconds),
-        connections: crate::commit::CONNECTIONS_MAX,
-        spin: Duration::ZERO,
+        ..Plan::one_client(arguments.seconds)
     };
     let chosen: Vec<&Contestant> = chosen.collect();
     let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();

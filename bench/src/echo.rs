@@ -79,15 +79,10 @@ impl Echo {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let echo = Echo::start()?;
     let plans = arguments.clients.iter().map(|&clients| Plan {
-        key: None,
-        budget: Default::default(),
         clients,
-        rate: None,
         record_size: arguments.record_size,
         warm_up: Duration::from_millis(500),
-        duration: Duration::from_secs_f64(arguments.seconds),
-        connections: commit::CONNECTIONS_MAX,
-        spin: Duration::ZERO,
+        ..Plan::one_client(arguments.seconds)
     });
     commit::measure_all(
         |plan| commit::load::run(&echo.leader(), plan),

@@ -14,7 +14,7 @@ use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
 use serde::Serialize;
 use std::error::Error;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The number of commits in flight when measuring throughput.
 const CLIENTS: usize = 256;
@@ -65,15 +65,8 @@ impl Listener {
 
     fn plan(clients: usize, seconds: f64) -> Plan {
         Plan {
-            key: None,
-            budget: Default::default(),
             clients,
-            rate: None,
-            record_size: 256,
-            warm_up: Duration::from_millis(300),
-            duration: Duration::from_secs_f64(seconds),
-            connections: crate::commit::CONNECTIONS_MAX,
-            spin: Duration::ZERO,
+            ..Plan::one_client(seconds)
         }
     }
 

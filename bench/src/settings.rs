@@ -166,15 +166,11 @@ fn measure(
     rows: &mut Vec<Row>,
 ) -> Result<(), Box<dyn Error>> {
     let plan = |clients, rate| Plan {
-        key: None,
-        budget: Default::default(),
         clients,
         rate,
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds.min(0.8) / 4.0),
-        duration: Duration::from_secs_f64(arguments.seconds),
-        connections: crate::commit::CONNECTIONS_MAX,
-        spin: Duration::ZERO,
+        ..Plan::one_client(arguments.seconds)
     };
     let mut plans: Vec<Plan> = (arguments.clients.iter())
         .map(|&clients| plan(clients, None))
@@ -288,15 +284,8 @@ mod tests {
     #[test]
     fn ratios_are_taken_within_rounds() {
         let plan = Plan {
-            key: None,
-            budget: Default::default(),
-            clients: 1,
-            rate: None,
-            record_size: 256,
             warm_up: Duration::ZERO,
-            duration: Duration::from_secs(1),
-            connections: crate::commit::CONNECTIONS_MAX,
-            spin: Duration::ZERO,
+            ..Plan::one_client(1.0)
         };
         // The machine was slow in the second round, for both.
         let defaults = [block(100), block(1000), block(100)];

@@ -61,15 +61,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     let mut rows = Vec::new();
     for &clients in &arguments.clients {
         let plan = Plan {
-            key: None,
-            budget: Default::default(),
             clients,
-            rate: None,
-            record_size: 256,
             warm_up: Duration::ZERO,
-            duration: Duration::from_secs_f64(arguments.seconds),
-            connections: crate::commit::CONNECTIONS_MAX,
-            spin: Duration::ZERO,
+            ..Plan::one_client(arguments.seconds)
         };
         let before = read(&quorum, leading)?;
         let total = load::run(&leader, &plan)?;

@@ -33,15 +33,9 @@ impl Contestant {
             false => WARM_UP,
         };
         let plan = Plan {
-            key: None,
-            budget: Default::default(),
             clients: 16,
-            rate: None,
-            record_size: 256,
             warm_up: Duration::ZERO,
-            duration,
-            connections: crate::commit::CONNECTIONS_MAX,
-            spin: Duration::ZERO,
+            ..Plan::one_client(duration.as_secs_f64())
         };
         (self.run)(&plan)?;
         // A single client exercises different code paths than concurrent clients do.

@@ -436,15 +436,9 @@ fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let plan = Plan {
-        key: None,
-        budget: Default::default(),
         clients: FLAME_CLIENTS,
-        rate: None,
-        record_size: 256,
         warm_up: Duration::from_secs(1),
-        duration: Duration::from_secs(FLAME_SECONDS),
-        connections: crate::commit::CONNECTIONS_MAX,
-        spin: Duration::ZERO,
+        ..Plan::one_client(FLAME_SECONDS as f64)
     };
     let processes = quorum.processes();
     let process = |is_meant: &dyn Fn(i32) -> bool| {
