@@ -6,31 +6,32 @@
 //! no offset may be assigned twice.
 //!
 //! `leader` discovers the leader, `session` implements one connection, and `load` drives all
-//! connections on one ring. `library` sends the load through `quorate-client` instead. `existing`
-//! and `limits` protect the data of a quorum that the user runs.
+//! connections on one ring. `library` sends the load through `quorate-client` instead. `target`
+//! chooses between the two. `existing`, `limits` and `interruption` protect the data of a quorum
+//! that the user runs.
 
 pub(crate) mod bandwidth;
 mod existing;
+mod interruption;
 pub(crate) mod leader;
 mod library;
 mod limits;
 pub(crate) mod load;
 pub(crate) mod session;
+mod target;
 #[cfg(test)]
 mod tests;
 
 use crate::latency::{HistogramLog, Latencies};
 use crate::output;
-use crate::quorum::{Quorum, Setup, TOPIC};
+use crate::quorum::{Quorum, Setup};
 use crate::site::Site;
 use limits::Budget;
-use quorate_client::{ClientBuilder, ClientOptions};
-use quorate_security::ClientSecurity;
 use serde::Serialize;
-use std::cell::RefCell;
 use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
+use target::Target;
 
 /// The default limit on connections. Additional clients share them.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
@@ -102,7 +103,7 @@ pub(crate) struct Plan {
     /// The key of every appended record, which a compacted log requires. Calls by key use it as the
     /// prefix of their keys.
     pub(crate) key: Option<&'static [u8]>,
-    /// The limit at which a closed loop of the `commit` benchmark ends early.
+    /// The limit at which a run of the `commit` benchmark ends early.
     pub(crate) budget: Budget,
     /// The maximum number of commits in flight.
     pub(crate) clients: usize,
@@ -188,75 +189,32 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             arguments.json,
         );
     }
-    let quorum = match arguments.bootstrap_server.is_empty() {
-        true => Some(Quorum::start(&Setup {
-            settings: &arguments.set,
-            ..Setup::new(arguments.quorate.as_deref(), &arguments.dir)
-        })?),
-        false => None,
-    };
-    if let Some(quorum) = &quorum {
-        quorum.wait_until_quiet()?;
-    }
-    let own = quorum.as_ref().map(Quorum::servers);
-    let servers = own.as_ref().unwrap_or(&arguments.bootstrap_server);
-    measure_quorum(arguments, servers, &Vec::from_iter(plans))
-}
-
-fn measure_quorum(
-    arguments: &Arguments,
-    servers: &[String],
-    plans: &[Plan],
-) -> Result<(), Box<dyn Error>> {
-    let is_own = arguments.bootstrap_server.is_empty();
-    let security = arguments
-        .command_config
-        .as_deref()
-        .map(ClientSecurity::from_file);
-    let security = security.transpose()?.unwrap_or_default();
-    let client_of = |topic: &str| {
-        let options = ClientOptions {
-            topic: topic.to_owned(),
-            ..ClientOptions::default()
-        };
-        ClientBuilder::new(servers.join(","))
-            .options(options)
-            .security(security.clone())
-    };
-    let topic = match &arguments.topic {
-        Some(topic) => topic.clone(),
-        None if is_own => TOPIC.to_owned(),
-        None => existing::topic(client_of(""))?,
-    };
-    let client = || client_of(&topic);
-    let find = || leader::find_with(servers, &topic, &security);
-    let run = |plan: &Plan| match arguments.library {
-        Some(call) => library::run(client(), call, is_own, plan),
-        None => load::run_through_elections(&find, plan),
-    };
-    let histograms = RefCell::new(HistogramLog::open(arguments.histograms.as_deref())?);
-    let measure = |run: existing::Run<'_>| {
+    let plans = Vec::from_iter(plans);
+    let mut histograms = HistogramLog::open(arguments.histograms.as_deref())?;
+    let mut measure = |run: existing::Run<'_>| {
         let run_and_keep = |plan: &Plan| {
             let latencies = run(plan)?;
             let label = format!("{} clients", plan.clients);
-            histograms
-                .borrow_mut()
-                .add(&label, plan.duration, &latencies)?;
+            histograms.add(&label, plan.duration, &latencies)?;
             Ok(latencies)
         };
         measure_all(run_and_keep, plans.iter().cloned(), arguments.json)
     };
-    if is_own {
-        return measure(&run);
+    if !arguments.bootstrap_server.is_empty() {
+        return existing::guard(arguments, &plans, measure);
     }
-    let leader =
-        find().map_err(|error| format!("{error}. Check also --topic and --command-config"))?;
-    existing::guard(arguments, &leader, &client, plans, &run, measure)
+    let quorum = Quorum::start(&Setup {
+        settings: &arguments.set,
+        ..Setup::new(arguments.quorate.as_deref(), &arguments.dir)
+    })?;
+    quorum.wait_until_quiet()?;
+    let target = Target::own(arguments, quorum.servers());
+    measure(&|plan| target.run(plan))
 }
 
 /// Runs the plans one after another and prints the results.
 pub(crate) fn measure_all(
-    run: impl Fn(&Plan) -> Result<Latencies, Box<dyn Error>>,
+    mut run: impl FnMut(&Plan) -> Result<Latencies, Box<dyn Error>>,
     plans: impl Iterator<Item = Plan>,
     json: bool,
 ) -> Result<(), Box<dyn Error>> {

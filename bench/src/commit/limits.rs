@@ -6,12 +6,14 @@
 use super::leader::{self, Leader};
 use crate::key_calls::Outcome;
 use quorate_client::blocking_client::BlockingClient;
+use quorate_net::outbound::UnsupportedVersion;
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, NODE_RESOURCE, TOPIC_RESOURCE,
 };
 use quorate_wire::describe_log_dirs::DescribeLogDirsRequest;
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -26,6 +28,17 @@ pub(crate) struct Budget(Option<Arc<AtomicI64>>);
 impl Budget {
     pub(super) fn of(commits: i64) -> Self {
         Self(Some(Arc::new(commits.into())))
+    }
+
+    pub(super) fn lower_to(&self, commits: i64) {
+        if let Some(left) = &self.0 {
+            left.fetch_min(commits, Ordering::Relaxed);
+        }
+    }
+
+    /// Ends all loads that share this budget, including open loops.
+    pub(super) fn use_up(&self) {
+        self.lower_to(-1);
     }
 
     /// Takes one commit from the budget, and returns false if none was left.
@@ -49,11 +62,18 @@ pub(super) struct Room {
 }
 
 impl Room {
-    /// Asks the leader for its limits, and returns `None` if the log has none.
+    /// Asks the leader for its limits, and returns `None` if it reports none.
     pub(super) fn read(leader: &Leader) -> Outcome<Option<Self>> {
         let mut client = leader::connect(&leader.address, &leader.security)?;
         let topic = &leader.topic.name;
-        let mut settings = read_settings(&mut client, NODE_RESOURCE, &leader.id.to_string())?;
+        let mut settings = match read_settings(&mut client, NODE_RESOURCE, &leader.id.to_string()) {
+            // The release that lacks this API has no retention, so a load deletes nothing there.
+            Err(error) if error.downcast_ref().is_some_and(is_unsupported_api) => {
+                eprintln!("The server is too old to report log.max.bytes, so it is not checked.");
+                return Ok(None);
+            }
+            settings => settings?,
+        };
         settings.extend(read_settings(&mut client, TOPIC_RESOURCE, topic)?);
         let policy = settings.get("cleanup.policy");
         let deletes = policy.is_some_and(|policy| policy.contains("delete"));
@@ -110,6 +130,11 @@ fn read_settings(
     Ok(settings
         .filter_map(|one| Some((one.name, one.value?)))
         .collect())
+}
+
+fn is_unsupported_api(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    matches!(cause, Some(UnsupportedVersion::Api { .. }))
 }
 
 fn read_size(client: &mut BlockingClient, topic: &str) -> Outcome<i64> {

@@ -305,6 +305,7 @@ impl<'a> Load<'a> {
         let mut idle = TIMEOUT;
         while let Some(schedule) = &mut self.schedule
             && schedule.next < self.window.end
+            && !self.plan.budget.has_run_out()
             && let Some(&client) = schedule.free.last()
         {
             let (due, now) = (schedule.next, Instant::now());

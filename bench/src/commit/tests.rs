@@ -1,6 +1,7 @@
 //! Tests of the load generator against a mock server.
 
 use super::leader::Leader;
+use super::limits::Room;
 use super::session::Topic;
 use super::{Plan, load};
 use quorate_net::connection::{Connection, Limits};
@@ -9,7 +10,7 @@ use quorate_wire::apis::api_versions_response;
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
-use quorate_wire::{ApiRequest, ListenerKind, Uuid};
+use quorate_wire::{ApiKey, ApiRequest, ListenerKind, Uuid};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
@@ -58,7 +59,12 @@ fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
                 }
                 ApiRequest::ApiVersions(request) => {
                     let version = inbound.header.api_version;
-                    api_versions_response(ListenerKind::Client, version, &request).into()
+                    let mut offer = api_versions_response(ListenerKind::Client, version, &request);
+                    // The first release does not offer this API either.
+                    offer
+                        .api_keys
+                        .retain(|api| api.api_key != ApiKey::DescribeConfigs as i16);
+                    offer.into()
                 }
                 other => panic!("{other:?}"),
             };
@@ -92,15 +98,10 @@ fn produced(request: &ProduceRequest, response: (ErrorCode, Offset)) -> ProduceR
 
 fn plan(clients: usize) -> Plan {
     Plan {
-        key: None,
-        budget: Default::default(),
         clients,
-        rate: None,
         record_size: 100,
         warm_up: Duration::from_millis(20),
-        duration: Duration::from_millis(200),
-        connections: crate::commit::CONNECTIONS_MAX,
-        spin: Duration::ZERO,
+        ..Plan::one_client(0.2)
     }
 }
 
@@ -224,4 +225,10 @@ fn a_closed_loop_ends_when_its_budget_runs_out() {
     };
     assert_eq!(load::run(&leader, &plan).unwrap().count(), 10);
     assert!(plan.budget.has_run_out());
+}
+
+#[test]
+fn server_of_the_first_release_is_measured_without_a_check_of_its_limits() {
+    let leader = start_server(|count| (ErrorCode::NONE, Offset(count)));
+    assert!(Room::read(&leader).unwrap().is_none());
 }

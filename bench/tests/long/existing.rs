@@ -1,8 +1,10 @@
 //! Tests `commit --bootstrap-server` against quorums that hold a user's data.
 
-use crate::common::{BENCH, bench, succeeds};
-use quorate_testbed::{Cluster, Voters};
+use crate::common::{BENCH, bench, printed_by, succeeds};
+use quorate_testbed::{Cluster, Voters, wait_for};
+use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -33,12 +35,6 @@ fn commit(load: &str) -> Command {
     ]);
     command.args(load.split(' '));
     command
-}
-
-fn printed_by(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 #[test]
@@ -104,5 +100,35 @@ fn commit_appends_nothing_if_the_run_would_reach_a_size_limit() {
             assert_refused("--rate=200 --record-size=9000");
             succeeds(commit("--rate=200 --record-size=9000 --ignore-limits").arg(&server));
         }
+    }
+}
+
+#[test]
+fn interrupted_commit_deletes_its_keys_and_ends_with_the_signal() {
+    let voter = Voters::servers(1).program(quorate_path()).start().unwrap();
+    succeeds(&mut voter.client(&["quorum", "policy", "--set=conditions=on"]));
+    let keys = || printed_by(&mut voter.client(&["list"]));
+    let mut runs: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "commit-").unwrap();
+    // No server keeps up with the first load, so that its open loop is never idle.
+    for (load, signal) in [
+        ("--rate=1000000", Signal::INT),
+        ("--connections=2", Signal::TERM),
+        ("--library=conditional-put", Signal::INT),
+    ] {
+        let mut command = Command::new(BENCH);
+        command.args([
+            "commit",
+            "--clients=4",
+            "--seconds=3600",
+            "--ignore-limits",
+            load,
+        ]);
+        command.arg(format!("--bootstrap-server={}", voter.bootstrap()));
+        runs.spawn(0, &mut command).unwrap();
+        wait_for("a key", || keys().contains("quorate-bench/").then_some(()));
+        runs.signal(0, signal).unwrap();
+        let status = runs.wait_for_end(0).unwrap();
+        assert_eq!(status.signal(), Some(signal.as_raw()), "{load}");
+        assert_eq!(keys(), "", "{load}");
     }
 }
