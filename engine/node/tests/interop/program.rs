@@ -111,7 +111,7 @@ impl Program {
         self.lines.lock().expect("no panic").len()
     }
 
-    /// Waits until the program has printed `count` lines. Panics if it exits.
+    /// Waits until the program has printed `count` lines. Panics if it exits with fewer.
     pub fn wait_for_lines(&mut self, count: usize) {
         self.wait_until(&format!("{count} lines"), |lines| lines.len() >= count);
     }
@@ -125,12 +125,24 @@ impl Program {
         self.into_output()
     }
 
-    /// Waits until the printed lines satisfy `is_met`. Panics if the program exits.
+    /// Waits until the printed lines satisfy `is_met`. Panics if the program fails, or exits
+    /// without printing such lines.
     pub fn wait_until(&mut self, what: &str, is_met: impl Fn(&[String]) -> bool) {
         wait_for(what, || {
             let status = self.child.try_wait().expect("a child to wait for");
-            assert!(status.is_none(), "the program ended too early: {status:?}");
-            is_met(&self.lines.lock().expect("no panic")).then_some(())
+            if let Some(status) = status {
+                assert!(status.success(), "the program failed: {status}");
+            }
+            // After the exit, the last lines may still be in the pipe.
+            let has_read_all = self.reader.as_ref().is_none_or(JoinHandle::is_finished);
+            if is_met(&self.lines.lock().expect("no panic")) {
+                return Some(());
+            }
+            assert!(
+                status.is_none() || !has_read_all,
+                "the program exited before {what}"
+            );
+            None
         });
     }
 
@@ -163,6 +175,9 @@ impl Program {
     }
 
     fn kill(&mut self) {
+        if !self.is_running() {
+            return;
+        }
         let group = Pid::from_raw(self.child.id() as i32).expect("positive");
         // The child has not been reaped, so its id cannot have been reused. The rest of the group
         // may have exited already.
@@ -173,9 +188,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        if self.is_running() {
-            self.kill();
-        }
+        self.kill();
         if thread::panicking() {
             show_end(&self.log());
         }
@@ -197,4 +210,11 @@ fn show_end(log: &str) {
         let cut: String = line.chars().take(LOG_COLUMNS_SHOWN).collect();
         eprintln!("{cut}");
     }
+}
+
+#[test]
+fn output_of_a_program_that_has_already_exited_is_found() {
+    let mut program = Program::start(Command::new("echo"), &["last line"]);
+    wait_for("the exit", || (!program.is_running()).then_some(()));
+    assert_eq!(program.wait_for_line("last "), "line");
 }
