@@ -1,7 +1,7 @@
 //! Tests of the load generator against a mock server.
 
 use super::leader::Leader;
-use super::limits::Room;
+use super::limits::{Budget, Room};
 use super::session::Topic;
 use super::{Plan, load};
 use quorate_net::connection::{Connection, Limits};
@@ -13,8 +13,8 @@ use quorate_wire::produce::{
 use quorate_wire::{ApiKey, ApiRequest, ListenerKind, Uuid};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::Duration;
 
@@ -218,7 +218,7 @@ fn an_open_loop_that_falls_behind_reports_the_rate_that_it_achieved() {
 fn a_closed_loop_ends_when_its_budget_runs_out() {
     let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
     let plan = Plan {
-        budget: super::Budget::of(10),
+        budget: Budget::of(10),
         warm_up: Duration::ZERO,
         duration: Duration::from_secs(20),
         ..plan(4)
@@ -231,4 +231,25 @@ fn a_closed_loop_ends_when_its_budget_runs_out() {
 fn server_of_the_first_release_is_measured_without_a_check_of_its_limits() {
     let leader = start_server(|count| (ErrorCode::NONE, Offset(count)));
     assert!(Room::read(&leader).unwrap().is_none());
+}
+
+#[test]
+fn open_loop_begins_no_commit_after_its_budget_is_used_up() {
+    static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(i64::MAX));
+    let leader = start_server(|count| {
+        BUDGET.use_up();
+        // The first commit stays open, so that the other client has time to begin more.
+        if count == 0 {
+            thread::sleep(Duration::from_millis(100));
+        }
+        (ErrorCode::NONE, Offset(count))
+    });
+    let plan = Plan {
+        budget: BUDGET.clone(),
+        rate: Some(1000.0),
+        warm_up: Duration::ZERO,
+        ..plan(2)
+    };
+    let commits = load::commits(&leader, &plan).unwrap().len();
+    assert!((1..=2).contains(&commits), "{commits}");
 }

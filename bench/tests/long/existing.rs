@@ -109,9 +109,8 @@ fn interrupted_commit_deletes_its_keys_and_ends_with_the_signal() {
     succeeds(&mut voter.client(&["quorum", "policy", "--set=conditions=on"]));
     let keys = || printed_by(&mut voter.client(&["list"]));
     let mut runs: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "commit-").unwrap();
-    // No server keeps up with the first load, so that its open loop is never idle.
     for (load, signal) in [
-        ("--rate=1000000", Signal::INT),
+        ("--rate=1000", Signal::INT),
         ("--connections=2", Signal::TERM),
         ("--library=conditional-put", Signal::INT),
     ] {
