@@ -35,16 +35,14 @@ impl StateMachine for Keys {
     }
 }
 
-fn put(node: &Node<Keys>, key: &str, value: Option<&[u8]>) {
+fn put(node: &Node<Keys>, key: &str, value: Option<&[u8]>) -> u64 {
     let (key, value) = (Some(key.as_bytes().into()), value.map(Into::into));
-    commit(
-        node,
-        Record {
-            key,
-            value,
-            ..Record::default()
-        },
-    );
+    let record = Record {
+        key,
+        value,
+        ..Record::default()
+    };
+    commit(node, record).offset
 }
 
 #[test]

@@ -263,19 +263,21 @@ impl Quorum {
 
 /// Proposes on `node` until it has replaced its current records with a snapshot.
 pub fn fill(node: &Node<impl StateMachine>) {
-    fill_until_trimmed(node, || _ = commit(node, vec![0; 20_000]));
+    fill_until_trimmed(node, || commit(node, vec![0; 20_000]).offset);
 }
 
-/// Calls `propose` until the log of `node` starts after all records that it has now.
+/// Calls `propose` until the log of `node` starts after all records that it has now. `propose`
+/// returns the offset that it has committed.
 ///
-/// The segment files do not show that moment. A node serves the records of a deleted segment from
+/// The segment files do not show the log start. A node serves the records of a deleted segment from
 /// memory until the deletion is durable.
-pub fn fill_until_trimmed(node: &Node<impl StateMachine>, propose: impl Fn()) {
-    propose();
-    let end = metric(node, "kafka_server_raftmetrics_log_end_offset");
+pub fn fill_until_trimmed(node: &Node<impl StateMachine>, propose: impl Fn() -> u64) {
+    let last = propose().cast_signed();
     wait_for("a trimmed log", || {
         propose();
-        (metric(node, "quorate_log_start_offset") >= end).then_some(())
+        // The metric is missing until the raft loop has answered its first status request.
+        let text = node.metrics().wait().unwrap();
+        (find_metric(&text, "quorate_log_start_offset")? > last).then_some(())
     });
 }
 
@@ -335,11 +337,12 @@ pub fn count(node: &Node<Counter>) -> u64 {
 /// Returns the value of a metric that has no labels.
 pub fn metric(node: &Node<impl StateMachine>, name: &str) -> i64 {
     let text = node.metrics().wait().unwrap();
+    find_metric(&text, name).unwrap_or_else(|| panic!("no {name} in {text}"))
+}
+
+fn find_metric(text: &str, name: &str) -> Option<i64> {
     let value = text
         .lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    value
-        .unwrap_or_else(|| panic!("no {name} in {text}"))
-        .parse()
-        .unwrap()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
+    Some(value.parse().unwrap())
 }

@@ -76,8 +76,9 @@ fn a_replica_that_differs_stops_at_the_next_check() {
 /// Fills the log of voter `id`, but lets no node fall so far behind that it would load a snapshot.
 fn fill_in_lockstep(id: usize, nodes: &[Node<Counter>]) {
     fill_until_trimmed(&nodes[id], || {
-        commit(&nodes[id], vec![0; 20_000]);
+        let offset = commit(&nodes[id], vec![0; 20_000]).offset;
         nodes.iter().for_each(|node| _ = count(node));
+        offset
     });
 }
 
