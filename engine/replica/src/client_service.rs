@@ -39,6 +39,7 @@ mod reader;
 mod reads;
 mod reassignments;
 mod refusals;
+mod retry_search;
 mod unsupported;
 mod voters;
 mod waiting;
@@ -275,6 +276,9 @@ impl ClientService {
         responses: &mut Vec<Answer>,
     ) {
         let (cx, waiting) = &mut self.parts(now, replica, responses);
+        if waiting.appends.awaits_read(id) {
+            return waiting.appends.on_read(cx, records.unwrap_or_default());
+        }
         if waiting.key_reads.awaits(id) {
             return waiting
                 .key_reads

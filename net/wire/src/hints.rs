@@ -30,6 +30,12 @@ pub fn is_logged_refusal(response: &ProduceResponse) -> bool {
     })
 }
 
+/// The `log_append_time_ms` in the acknowledgement of a batch with a floor, if every voter can find
+/// the offset of a retry that is older than its producer's last five batches. The client may then
+/// have more than five in flight. Each acknowledgement repeats this hint, because a voter can be
+/// downgraded while the connection lasts.
+pub const WIDE_WINDOW: i64 = -2;
+
 const MERGE: &str = "quorate.merge";
 const COMMITTED: &str = "quorate.committed@";
 const NOTICE: &str = "quorate.notice@";

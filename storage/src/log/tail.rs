@@ -199,6 +199,14 @@ impl Tail {
         (self.flushed, self.end) = (end, end);
     }
 
+    /// Returns the first offset that is cached, or the end of the log if none is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start(&self) -> Offset {
+        let first = self.batches.front();
+        first.map_or(self.end, |batch| batch.base_offset)
+    }
+
     /// Returns the bytes that are appended and not flushed yet.
     #[must_use]
     pub fn unflushed_bytes(&self) -> usize {

@@ -52,6 +52,8 @@ pub struct Stamp {
     pub stored_version: u8,
     /// The log format version that the sender, as leader, asks all voters to persist.
     pub wanted_version: u8,
+    /// Whether the sender, as leader, searches its log for the offset of an old retried batch.
+    pub locates_retries: bool,
     /// Whether the sender is currently not allowed to become leader.
     pub is_locked: bool,
     /// Whether the sender's voter set comes from its log instead of its configuration.
@@ -239,6 +241,7 @@ impl Raft {
             readable_version: self.formats.readable,
             stored_version: self.formats.stored,
             wanted_version: self.wanted_version(),
+            locates_retries: true,
             is_locked: !self.eligibility.may_lead(),
             names_voters: self.has_voters_in_log(),
             founding_list: self.bootstrap_list(),

@@ -111,6 +111,18 @@ impl Raft {
         old.map(|one| one.key.id).collect()
     }
 
+    /// Returns whether this replica leads, and every other voter has reported
+    /// [`Stamp::locates_retries`] in its latest Fetch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn all_voters_locate_retries(&self) -> bool {
+        let State::Leader(leader) = &self.state else {
+            return false;
+        };
+        let mut voters = leader.voters.values();
+        voters.all(|voter| voter.stamp.is_some_and(|stamp| stamp.locates_retries))
+    }
+
     /// Returns whether the quorum may have switched to log `version`, even if the local log has no
     /// such records yet.
     ///

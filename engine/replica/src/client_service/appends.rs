@@ -6,9 +6,10 @@ use super::checks::{Checks, ConnectionQueue};
 use super::context::{Context, PendingRequests, Requester};
 use super::held::Held;
 use super::produce::Commits;
-use crate::replica::Replica;
+use crate::replica::{ReadId, Replica};
 use crate::work::batch_check::{BatchCheck, CheckId, ValidationResults};
 use crate::work::response::Answer;
+use bytes::Bytes;
 use quorate_raft::{Instant, Offset};
 use quorate_wire::produce::ProduceRequest;
 use std::mem::take;
@@ -123,6 +124,14 @@ impl Appends {
     pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
         self.commits
             .on_commit(cx.replica.raft(), high_watermark, cx.responses);
+    }
+
+    pub(super) fn awaits_read(&self, id: ReadId) -> bool {
+        self.commits.awaits_read(id)
+    }
+
+    pub(super) fn on_read(&mut self, cx: &mut Context, batches: Bytes) {
+        self.commits.on_read(cx, batches);
     }
 
     pub(super) fn on_tick(&mut self, cx: &mut Context) {

@@ -6,11 +6,13 @@ use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester, positive_ms};
 use super::final_errors::{BatchIdentity, is_acknowledgement, is_retriable};
 use super::known_errors::adapt_for_kafka_python;
-use crate::replica::{Produced, Replica};
+use super::retry_search::{Retry, RetrySearches};
+use crate::replica::{Produced, ReadId, Replica};
 use crate::work::batch_check::ValidationResults;
 use crate::work::response::{Answer, Reply};
+use bytes::Bytes;
 use quorate_raft::{ErrorCode, Instant, Offset, Raft, Round};
-use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
+use quorate_wire::hints::{UNKNOWN_PRODUCER_ID, WIDE_WINDOW};
 use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
@@ -31,6 +33,8 @@ struct Append {
     /// A leadership confirmation round, needed if a condition failed and the failure was not
     /// logged.
     round: Option<Round>,
+    /// Whether the request is a retry of Quorate's client whose offset only the log knows.
+    needs_search: bool,
     arrived: Instant,
     deadline: Instant,
 }
@@ -51,6 +55,8 @@ impl Append {
 pub(super) struct Commits {
     /// The pending appends, sorted by the offset they wait for.
     appends: VecDeque<Append>,
+    /// The committed retries that wait for their offsets.
+    searches: RetrySearches<Append>,
     admission: Admission,
     next_sweep: Instant,
 }
@@ -58,14 +64,17 @@ pub(super) struct Commits {
 impl PendingRequests for Commits {
     fn needs_polling(&self) -> bool {
         (self.appends.front()).is_some_and(|first| first.round.is_some())
+            || !self.searches.is_empty()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.appends.retain(|append| !is_gone(append.requester));
+        self.searches.remove(|append| is_gone(append.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!self.appends.is_empty()).then_some(self.next_sweep)
+        let sweep = (!self.appends.is_empty()).then_some(self.next_sweep);
+        Instant::earliest([sweep, self.searches.deadline()])
     }
 
     fn on_leadership_lost(
@@ -75,6 +84,9 @@ impl PendingRequests for Commits {
         responses: &mut Vec<Answer>,
     ) {
         let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        for append in self.searches.remove(|_| true) {
+            responses.push(self.failed_append(broker, replica, append, error));
+        }
         while let Some(append) = self.appends.pop_front() {
             responses.push(self.failed_append(broker, replica, append, error));
         }
@@ -102,6 +114,7 @@ impl Commits {
         let (mut end, mut round) = (None, None);
         let mut refused = None;
         let mut is_behind_append = false;
+        let mut needs_search = false;
         for topic in &mut request.topic_data {
             let mut partitions = Few::with_capacity(topic.partition_data.len());
             for partition in &mut topic.partition_data {
@@ -143,6 +156,8 @@ impl Commits {
                 }
                 batches.push(numbered);
                 let has_floor = numbered.is_some_and(|batch| batch.floor.is_some());
+                needs_search =
+                    has_floor && batches.len() == 1 && matches!(taken, Ok(Produced::Older { .. }));
                 partitions.push(partition_response(
                     cx.replica,
                     partition.index,
@@ -169,6 +184,7 @@ impl Commits {
             batches,
             end: end.unwrap_or_default(),
             round,
+            needs_search,
             arrived: cx.now.instant,
             deadline: cx.now.instant.plus_ms(positive_ms(request.timeout_ms)),
         };
@@ -177,7 +193,54 @@ impl Commits {
             return self.park(append);
         }
         name_leader(cx.broker, cx.replica, &mut append);
-        cx.responses.push(self.finish_append(append));
+        self.complete(append, cx.responses);
+    }
+
+    /// Responds to an append whose result is final, unless its offset must be found first.
+    #[inline(always)]
+    fn complete(&mut self, append: Append, responses: &mut Vec<Answer>) {
+        if append.needs_search {
+            self.queue_search(append);
+        } else {
+            responses.push(self.finish_append(append));
+        }
+    }
+
+    #[cold]
+    fn queue_search(&mut self, append: Append) {
+        let batch = append.batches[0].expect("a duplicate has a producer");
+        self.searches.push(Retry {
+            batch: batch.numbers,
+            bounds: batch.floor.unwrap_or_default()..append.end,
+            found: None,
+            request: append,
+        });
+    }
+
+    /// Advances the search for the offsets of retries, and responds to them when it ends.
+    #[cold]
+    fn advance_search(&mut self, cx: &mut Context) {
+        let finished = self.searches.step(cx.now.instant, cx.replica);
+        for mut retry in finished.unwrap_or_default() {
+            let (partition, _) = retry.request.results().next().expect("one batch");
+            if let Some(base_offset) = retry.found {
+                partition.error_code = ErrorCode::NONE;
+                partition.base_offset = base_offset;
+            } else {
+                let message = "the batch was stored, but the leader cannot find its offset anymore";
+                partition.error_message = Some(message.to_owned());
+            }
+            cx.responses.push(self.finish_append(retry.request));
+        }
+    }
+
+    pub(super) fn awaits_read(&self, id: ReadId) -> bool {
+        self.searches.pending_read() == Some(id)
+    }
+
+    pub(super) fn on_read(&mut self, cx: &mut Context, batches: Bytes) {
+        self.searches.on_read(batches);
+        self.advance_search(cx);
     }
 
     /// Returns the highest offset that a pending append on the requester's connection waits for.
@@ -240,12 +303,15 @@ impl Commits {
                 && append.round.is_none_or(|round| raft.is_confirmed(round))
         };
         while let Some(append) = self.appends.pop_front_if(is_done) {
-            responses.push(self.finish_append(append));
+            self.complete(append, responses);
         }
     }
 
-    /// Fails the appends that have timed out.
+    /// Advances the search for offsets, and fails the appends that have timed out.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
+        if !self.searches.is_empty() {
+            self.advance_search(cx);
+        }
         if cx.now.instant < self.next_sweep || self.appends.is_empty() {
             return;
         }
@@ -354,6 +420,9 @@ fn partition_response(
                 }
             }
             response.log_start_offset = replica.raft().log_start_offset();
+            if has_floor && replica.raft().all_voters_locate_retries() {
+                response.log_append_time_ms = WIDE_WINDOW;
+            }
         }
         Err(refusal) => {
             // `quorate_wire::hints` explains what these offsets tell Quorate's client.

@@ -88,16 +88,31 @@ impl Replica {
                 false => CommittedRead::Busy,
             };
         }
-        match self.tail.lend(from, bytes_max, high_watermark) {
+        self.read_uncompacted(from, bytes_max, high_watermark)
+    }
+
+    /// Returns the first offset that [`Self::read_uncompacted`] can read. The in-memory tail can
+    /// outlast the segments.
+    pub(crate) fn uncompacted_start(&self) -> Offset {
+        let on_disk = self.next_log_start().max(self.raft.log_start_offset());
+        on_disk.min(self.tail.start())
+    }
+
+    /// Reads batches as they were appended, from the in-memory tail or the segments. `end` must not
+    /// exceed the high watermark.
+    pub(crate) fn read_uncompacted(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+        end: Offset,
+    ) -> CommittedRead {
+        match self.tail.lend(from, bytes_max, end) {
             Some(parts) if parts.is_empty() => CommittedRead::AtEnd,
             Some(parts) => CommittedRead::Records(parts),
             None if !self.may_read_disk() || !self.reads.has_room_for_consumer() => {
                 CommittedRead::Busy
             }
-            None => match self
-                .index
-                .plan_for_consumer(from, bytes_max, high_watermark)
-            {
+            None => match self.index.plan_for_consumer(from, bytes_max, end) {
                 Some(plan) => CommittedRead::Pending(self.start_read(plan, PendingRead::Consumer)),
                 None => CommittedRead::AtEnd,
             },

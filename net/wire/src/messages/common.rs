@@ -97,6 +97,8 @@ message! {
         /// It is sent only after a restore from a backup, while the voters use their clocks to
         /// choose the offset at which the log continues.
         clock_s: i64 [0 +] [tag 7] [ignorable];
+        /// Whether the sender, as leader, searches its log for the offset of an old retried batch.
+        locates_retries: bool [0 +] [tag 40] [ignorable];
     }
 
     /// A node's endpoint, as returned in Fetch and Produce responses.
