@@ -31,6 +31,27 @@ impl<'a> NewRecord<'a> {
             ..Self::default()
         }
     }
+
+    /// Returns the size of a batch that has only this record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn batch_bytes(&self) -> usize {
+        let length = self.encoded_length(0, 0);
+        BATCH_HEADER_BYTES + signed_bytes(length as i64) + length
+    }
+
+    /// Returns the value of the record's length field.
+    fn encoded_length(&self, timestamp_delta: i64, offset_delta: i32) -> usize {
+        let header_bytes = |(key, value): &Header<'_>| {
+            nullable_bytes(Some(key.as_bytes())) + nullable_bytes(*value)
+        };
+        1 + signed_bytes(timestamp_delta)
+            + signed_bytes(offset_delta.into())
+            + nullable_bytes(self.key)
+            + nullable_bytes(self.value)
+            + signed_bytes(self.headers.len() as i64)
+            + self.headers.iter().map(header_bytes).sum::<usize>()
+    }
 }
 
 /// A batch that is being filled.
@@ -54,19 +75,32 @@ impl BatchBuilder {
         Self {
             base_offset,
             epoch,
+            ..Self::produced()
+        }
+    }
+
+    /// Starts a batch like [`Self::produced`], with memory for a total size of `capacity` bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_capacity(capacity: usize) -> Self {
+        let mut bytes = Vec::with_capacity(capacity);
+        bytes.extend_from_slice(&[0; BATCH_HEADER_BYTES]);
+        Self {
+            base_offset: Offset(0),
+            epoch: Epoch(-1),
             attributes: 0,
             base_timestamp: -1,
             max_timestamp: -1,
             producer: (-1, -1, -1),
             count: 0,
-            bytes: with_header(),
+            bytes,
         }
     }
 
     /// Starts a batch as a producer sends it, with base offset 0 and no epoch.
     #[must_use]
     pub fn produced() -> Self {
-        Self::new(Offset(0), Epoch(-1))
+        Self::with_capacity(4 * BATCH_HEADER_BYTES)
     }
 
     /// Starts a control batch at `base_offset` in `epoch`.
@@ -91,17 +125,8 @@ impl BatchBuilder {
     /// Panics if the batch has 2^31 - 1 records, or a length exceeds 2^31 - 1.
     pub fn push(&mut self, record: NewRecord<'_>) {
         let time = self.timestamp_delta(record.timestamp);
-        let header_bytes = |(key, value): &Header<'_>| {
-            nullable_bytes(Some(key.as_bytes())) + nullable_bytes(*value)
-        };
         // The length comes first, so it is computed, and each byte is copied once.
-        let length = 1
-            + signed_bytes(time)
-            + signed_bytes(self.count.into())
-            + nullable_bytes(record.key)
-            + nullable_bytes(record.value)
-            + signed_bytes(record.headers.len() as i64)
-            + record.headers.iter().map(header_bytes).sum::<usize>();
+        let length = record.encoded_length(time, self.count);
         let out = &mut self.bytes;
         let end = out.len() + signed_bytes(length as i64) + length;
         out.reserve(end - out.len());
@@ -133,6 +158,23 @@ impl BatchBuilder {
             self.copy_record(header.base_timestamp, &mut rest)
                 .expect("a checked record");
         }
+    }
+
+    /// Returns one builder for each record of `batch`.
+    ///
+    /// # Panics
+    /// Panics like [`Self::push_batch`].
+    #[doc(hidden)]
+    pub fn split(batch: &[u8]) -> impl Iterator<Item = Self> {
+        let header = BatchHeader::parse(batch).expect("a checked batch");
+        let mut rest = &batch[BATCH_HEADER_BYTES..];
+        (0..header.count).map(move |_| {
+            let mut single = Self::produced();
+            single
+                .copy_record(header.base_timestamp, &mut rest)
+                .expect("a checked record");
+            single
+        })
     }
 
     /// Moves the first record of `rest` into this batch, with new timestamp and offset deltas.
@@ -182,6 +224,16 @@ impl BatchBuilder {
     /// Panics if it has no record, or is longer than 2 GiB.
     #[must_use]
     pub fn build(self) -> Vec<u8> {
+        let mut bytes = self.build_without_crc();
+        let crc = crc32c(&bytes[21..]);
+        bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+        bytes
+    }
+
+    /// Builds like [`Self::build`], for a caller that changes the batch and computes the CRC then.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn build_without_crc(self) -> Vec<u8> {
         assert!(self.count > 0, "a batch without records");
         let mut bytes = self.bytes;
         let length = i32::try_from(bytes.len() - 12).expect("length of a batch");
@@ -197,17 +249,8 @@ impl BatchBuilder {
         bytes[51..53].copy_from_slice(&producer_epoch.to_be_bytes());
         bytes[53..57].copy_from_slice(&sequence.to_be_bytes());
         bytes[57..61].copy_from_slice(&self.count.to_be_bytes());
-        let crc = crc32c(&bytes[21..]);
-        bytes[17..21].copy_from_slice(&crc.to_be_bytes());
         bytes
     }
-}
-
-/// Returns a buffer with a zeroed header and capacity for a few small records.
-fn with_header() -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(4 * BATCH_HEADER_BYTES);
-    bytes.resize(BATCH_HEADER_BYTES, 0);
-    bytes
 }
 
 fn nullable_bytes(bytes: Option<&[u8]>) -> usize {

@@ -1,4 +1,4 @@
-//! Recompresses a compacted batch with its original codec, so that the same clients can read it.
+//! Compresses records in the formats that Kafka's clients read, for compaction and for the client.
 
 use crate::batch::Codec;
 use flate2::Compression;

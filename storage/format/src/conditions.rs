@@ -21,6 +21,16 @@ const PART: &str = "quorate.if.part";
 /// The longest header name that is checked for being a misspelt condition.
 pub(crate) const MISSPELT_BYTES_MAX: usize = 32;
 
+/// Returns whether the leader examines a header with this name as a condition, valid or misspelt.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn is_condition_header(name: &[u8]) -> bool {
+    let prefix = name.get(..CONDITION_PREFIX.len());
+    prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case(CONDITION_PREFIX))
+        || is_misspelt_condition(name)
+}
+
 /// Returns whether a header name without the `quorate.if.` prefix looks like a misspelt condition.
 /// The match ignores case, punctuation, a leading `x` and one typo.
 #[doc(hidden)]

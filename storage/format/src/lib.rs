@@ -50,7 +50,7 @@ pub use builder::{BatchBuilder, Header, NewRecord};
 pub use compressed::Decompressor;
 #[doc(hidden)]
 pub use condition_settings::{ConditionSettings, Conditions};
-pub use conditions::{Condition, FailedCondition, is_misspelt_condition};
+pub use conditions::{Condition, FailedCondition, is_condition_header, is_misspelt_condition};
 #[doc(hidden)]
 pub use control::ends_memberships;
 pub use control::{
@@ -99,7 +99,7 @@ pub use record_check::CheckedRecords;
 #[doc(hidden)]
 pub use refusal::LoggedRefusal;
 #[doc(hidden)]
-pub use retained::{KeyedRecord, Retainer, keyed_records, select_records};
+pub use retained::{KeyedRecord, Retainer, compress_batch, keyed_records, select_records};
 #[doc(hidden)]
 pub use snapshot::{
     SnapshotFooter, SnapshotHeader, SnapshotPlace, place_sum, snapshot_footer, snapshot_header,

@@ -2,7 +2,7 @@
 //! for the layout.
 
 use crate::batch::BatchHeader;
-use crate::conditions::{CONDITION_PREFIX, MISSPELT_BYTES_MAX, is_misspelt_condition};
+use crate::conditions::{CONDITION_PREFIX, MISSPELT_BYTES_MAX, is_condition_header};
 use crate::varint::take_i64;
 use std::io::{BufRead, ErrorKind};
 
@@ -134,9 +134,7 @@ fn check_record(
             let mut start = [0; MISSPELT_BYTES_MAX + 1];
             let start = &mut start[..length.min(MISSPELT_BYTES_MAX as u64 + 1) as usize];
             source.fill(start, "a header key is truncated")?;
-            has_conditions |= start[..CONDITION_PREFIX.len()]
-                .eq_ignore_ascii_case(CONDITION_PREFIX)
-                || is_misspelt_condition(start);
+            has_conditions |= is_condition_header(start);
             length -= start.len() as u64;
         }
         skip_within(source, length, end, "a header key is truncated")?;

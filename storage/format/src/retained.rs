@@ -252,6 +252,25 @@ fn rebased(mut records: &[u8], shift: i32) -> Option<Vec<u8>> {
     Some(out)
 }
 
+/// Compresses the records of a valid, uncompressed batch. Returns `None` if that saves no space, or
+/// the codec fails.
+#[doc(hidden)]
+#[must_use]
+pub fn compress_batch(batch: &[u8], codec: Codec) -> Option<Vec<u8>> {
+    let count = BatchHeader::parse(batch).ok()?.count;
+    let (header, records) = batch.split_first_chunk::<BATCH_HEADER_BYTES>()?;
+    let mut header = *header;
+    header[22] |= match codec {
+        Codec::Gzip => 1,
+        Codec::Snappy => 2,
+        Codec::Lz4 => 3,
+        Codec::Zstd => 4,
+        Codec::None | Codec::Unknown(_) => return None,
+    };
+    let compressed = compress(codec, records).ok()?;
+    (compressed.len() < records.len()).then(|| with_records(&header, count, &compressed))
+}
+
 /// Builds a batch from the header of `batch` and `count` encoded `records`.
 fn with_records(batch: &[u8], count: i32, records: &[u8]) -> Vec<u8> {
     let mut out = [&batch[..BATCH_HEADER_BYTES], records].concat();
