@@ -1,4 +1,4 @@
-//! Tests of compatibility with releases 0.3.0 and 0.4.0, which `build-releases` builds from the Git
+//! Tests of compatibility with releases 0.3.0 to 0.5.0, which `build-releases` builds from the Git
 //! history.
 
 use crate::common::members::Members;
@@ -26,7 +26,7 @@ pub fn release(commit: &str) -> String {
         "/../node/tests/quorum/build-releases"
     );
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
-    output(Command::new(script).arg(&dir)).unwrap();
+    output(Command::new(script).arg(&dir).arg(commit)).unwrap();
     dir.join(format!("{commit}-etcd")).display().to_string()
 }
 
@@ -119,7 +119,16 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
 
 #[test]
 fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_goes_back() {
-    let old = release("8a29883e");
+    secured_upgrade_and_downgrade("8a29883e");
+}
+
+#[test]
+fn a_secured_cluster_of_0_5_0_is_upgraded_under_load_and_goes_back() {
+    secured_upgrade_and_downgrade("e9249222");
+}
+
+fn secured_upgrade_and_downgrade(commit: &str) {
+    let old = release(commit);
     let flags = "--bcrypt-cost=4 --quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let mut members = Members::new(3, flags)
         .detection(FailureDetection::Default)

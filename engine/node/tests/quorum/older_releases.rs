@@ -26,13 +26,15 @@ const SECOND: &str = "ab2ce7c";
 pub const THIRD: &str = "a60afe8";
 /// The commit of the fourth release, which supports log version 3: users and rules in the log.
 pub const FOURTH: &str = "8a29883e";
+/// The commit of the fifth release, 0.5.0, which has the same log version as the fourth.
+pub const FIFTH: &str = "e9249222";
 
-/// Returns the path of an older release's binary, and builds the releases if necessary.
+/// Returns the path of an older release's binary, and builds the release if necessary.
 pub fn release(commit: &str) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/quorum/build-releases");
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("releases");
     let mut build = Command::new(script);
-    build.arg(&dir);
+    build.arg(&dir).arg(commit);
     run(build, "", s(1800)).expect_success();
     dir.join(commit)
 }
@@ -100,7 +102,16 @@ fn third_release_is_upgraded_under_load() -> TestResult {
 
 #[test]
 fn secured_fourth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
-    let old = release(FOURTH);
+    secured_upgrade_and_downgrade(FOURTH)
+}
+
+#[test]
+fn secured_fifth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
+    secured_upgrade_and_downgrade(FIFTH)
+}
+
+fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
+    let old = release(commit);
     let mut secured = Secured::of(voters_running(&old))?;
     secured.switch();
     let load = Load::start_idempotent(&secured.voters.bootstrap(), 2);
@@ -125,7 +136,16 @@ fn secured_fourth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
 #[test]
 fn secured_embedded_nodes_of_the_fourth_release_are_upgraded_under_load_and_go_back() -> TestResult
 {
-    let old = release(&format!("{FOURTH}-counter"));
+    embedded_upgrade_and_downgrade(FOURTH)
+}
+
+#[test]
+fn secured_embedded_nodes_of_the_fifth_release_are_upgraded_under_load_and_go_back() -> TestResult {
+    embedded_upgrade_and_downgrade(FIFTH)
+}
+
+fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
+    let old = release(commit).with_file_name(format!("{commit}-counter"));
     let mut cluster = cluster()?;
     let dir = cluster.directory().display().to_string();
     quorate(
