@@ -290,6 +290,7 @@ impl Discovery {
         Ok(Session {
             committed: transport.hints().committed.unwrap_or_default(),
             history: view.log.history,
+            has_wide_window: false,
             busy: None,
             transport,
             successor: Arc::new(successor),

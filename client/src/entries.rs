@@ -9,6 +9,9 @@ use quorate_raft::Offset;
 /// Maximum key length for reads and puts.
 const KEY_BYTES_MAX: usize = 32 << 10;
 
+/// The size of a batch header, a record's own fields and the names of two conditions, rounded up.
+const USUAL_OVERHEAD_BYTES: usize = 128;
+
 pub(crate) const TOO_LARGE: KeyError =
     KeyError::Invalid("the write has more than 8 MiB. Write less at once");
 
@@ -46,6 +49,10 @@ impl Write {
     pub fn only_if(mut self, condition: Condition) -> Self {
         self.conditions.push((condition.name(), condition.value()));
         self
+    }
+
+    pub(crate) fn has_conditions(&self) -> bool {
+        !self.conditions.is_empty()
     }
 
     pub(crate) fn is_delete(&self) -> bool {
@@ -134,8 +141,10 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), KeyError> {
     }
 }
 
-pub(crate) fn batch_of(writes: &[Write]) -> Result<Bytes, KeyError> {
-    let (mut builder, timestamp) = (BatchBuilder::produced(), unix_ms());
+pub(crate) fn batch_of(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
+    let timestamp = unix_ms();
+    let size: usize = writes.iter().map(Write::size).sum();
+    let mut builder = BatchBuilder::with_capacity(size.min(BATCH_BYTES_MAX) + USUAL_OVERHEAD_BYTES);
     for write in writes {
         let Write {
             key,
@@ -161,6 +170,6 @@ pub(crate) fn batch_of(writes: &[Write]) -> Result<Bytes, KeyError> {
     match builder.count() {
         0 => Err(KeyError::Invalid("the write has no key. Give at least one")),
         _ if builder.size() > BATCH_BYTES_MAX => Err(TOO_LARGE),
-        _ => Ok(builder.build().into()),
+        _ => Ok(builder),
     }
 }

@@ -7,6 +7,8 @@
 #![doc = include_str!("../examples/append_and_read.rs")]
 //! ```
 //!
+//! An [`Appender`] is faster if one task has many records to append.
+//!
 //! # Keys
 //!
 //! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::watch`] use the log as a
@@ -33,6 +35,8 @@
 #[cfg(feature = "access")]
 #[doc(hidden)]
 pub mod access;
+mod append_results;
+mod appender;
 #[doc(hidden)]
 pub mod blocking_client;
 mod bootstrap;
@@ -68,6 +72,8 @@ mod task;
 mod tests;
 mod transport;
 
+pub use append_results::{AppendError, Committed};
+pub use appender::{Appender, Compression};
 pub use bytes::Bytes;
 #[doc(hidden)]
 pub use client::access::status_request;

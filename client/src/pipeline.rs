@@ -5,17 +5,26 @@
 //! that a read never waits behind a commit. Each task owns its connection, its retries and the
 //! deadlines of its calls (`driver`). Each runtime has its own tasks, because another runtime may
 //! not be running.
+//!
+//! An appender queues a call for a group of records (`chunk`), and collects the results of all its
+//! calls in one place (`ledger`).
 
 mod append;
+mod batching;
+mod chunk;
 mod driver;
+mod form;
 mod lane;
+mod ledger;
 mod queue;
 mod reads;
 mod window;
 mod writes;
 
 pub(crate) use append::Append;
+pub(crate) use chunk::{Chunk, ChunkWriter};
 pub(crate) use lane::Class;
+pub(crate) use ledger::Ledger;
 
 use crate::connector::Connector;
 use crate::key_error::KeyError;
@@ -23,11 +32,12 @@ use crate::outcomes::OffsetSpec;
 use crate::session::{FetchSpec, Fetched};
 use crate::task::{Task, lock};
 use bytes::Bytes;
-use queue::Queue;
+use queue::{Caller, Queue};
 use quorate_raft::Offset;
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
 use reads::{Read, ReadResult, Reads};
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -36,6 +46,8 @@ use writes::Writes;
 
 /// The memory for the batches that the client encodes for writes by key.
 const ENCODED_BYTES_MAX: u32 = 16 << 20;
+
+pub(crate) type WriteQueue = Queue<Append, Offset>;
 
 pub(crate) struct Pipelines {
     connector: Arc<Connector>,
@@ -47,7 +59,7 @@ pub(crate) struct Pipelines {
 
 /// The queues and tasks of one runtime.
 struct Pipeline {
-    writes: [Arc<Queue<Append, Offset>>; Class::ALL.len()],
+    writes: [Arc<WriteQueue>; Class::ALL.len()],
     reads: Arc<Queue<Read, ReadResult>>,
     tasks: [Task<()>; 2],
 }
@@ -87,16 +99,20 @@ impl Pipelines {
         }
     }
 
-    /// Commits `append`, whose deadline counts from `began`.
-    pub(crate) async fn write(
+    /// Queues `append`, whose deadline counts from `began`. The future returns its offset.
+    pub(crate) fn write(
         &self,
         class: Class,
         append: Append,
         began: Instant,
-    ) -> Result<Offset, KeyError> {
+    ) -> Result<Caller<Append, Offset>, KeyError> {
+        self.write_queue(class)?.call(append, began)
+    }
+
+    /// Returns the current runtime's queue for writes of `class`.
+    pub(crate) fn write_queue(&self, class: Class) -> Result<Arc<WriteQueue>, KeyError> {
         self.connector.require_client_listener(ApiKey::Produce)?;
-        let queue = self.local(|pipeline| Arc::clone(&pipeline.writes[class as usize]));
-        queue.call(append, began).await
+        Ok(self.local(|pipeline| Arc::clone(&pipeline.writes[class as usize])))
     }
 
     /// Reads a key, or only the offsets of the log.
@@ -125,7 +141,7 @@ impl Pipelines {
     async fn read(&self, read: Read) -> Result<ReadResult, KeyError> {
         self.connector.require_client_listener(ApiKey::GetKey)?;
         let queue = self.local(|pipeline| Arc::clone(&pipeline.reads));
-        queue.call(read, Instant::now()).await
+        queue.call(read, Instant::now())?.await
     }
 
     /// Waits until there is memory for encoding a batch of `bytes`. Fails if no call gets any for a
@@ -135,7 +151,12 @@ impl Pipelines {
         if let Ok(permit) = Arc::clone(&self.encoded_bytes).try_acquire_many_owned(bytes) {
             return Ok(permit);
         }
-        let mut permit = Box::pin(Arc::clone(&self.encoded_bytes).acquire_many_owned(bytes));
+        // The timer of this rare wait would otherwise enlarge the future of every call.
+        Box::pin(self.wait_for_memory(bytes)).await
+    }
+
+    async fn wait_for_memory(&self, bytes: u32) -> Result<OwnedSemaphorePermit, KeyError> {
+        let mut permit = pin!(Arc::clone(&self.encoded_bytes).acquire_many_owned(bytes));
         loop {
             let before = self.admitted.load(Ordering::Relaxed);
             if let Ok(permit) = timeout(self.connector.options().deadline, &mut permit).await {

@@ -63,8 +63,10 @@ impl Producer {
     }
 
     /// Returns one stamped batch with the records of several valid, uncompressed batches.
-    pub(crate) fn merge<'a>(self, batches: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-        let mut builder = BatchBuilder::produced().idempotent(self.id, self.epoch, self.sequence);
+    pub(crate) fn merge<'a>(self, batches: impl Iterator<Item = &'a [u8]> + Clone) -> Vec<u8> {
+        let capacity = batches.clone().map(<[u8]>::len).sum();
+        let mut builder =
+            BatchBuilder::with_capacity(capacity).idempotent(self.id, self.epoch, self.sequence);
         batches.for_each(|batch| builder.push_batch(batch));
         builder.build()
     }

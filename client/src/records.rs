@@ -13,14 +13,23 @@ use std::time::{SystemTime, UNIX_EPOCH};
 #[must_use]
 pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
     let now_ms = unix_ms();
-    let mut builder = BatchBuilder::produced();
+    let mut values = values.into_iter();
+    let Some(first) = values.next() else {
+        return Bytes::new();
+    };
+    let mut builder = builder_with(NewRecord::value(now_ms, first.as_ref()));
     for value in values {
         builder.push(NewRecord::value(now_ms, value.as_ref()));
     }
-    match builder.count() {
-        0 => Bytes::new(),
-        _ => builder.build().into(),
-    }
+    builder.build().into()
+}
+
+/// Starts a batch with `record`. The buffer has no spare capacity, so it becomes a [`Bytes`] without
+/// another allocation.
+pub(crate) fn builder_with(record: NewRecord) -> BatchBuilder {
+    let mut builder = BatchBuilder::with_capacity(record.batch_bytes());
+    builder.push(record);
+    builder
 }
 
 /// Calls `on_record` for each fetched record at or after offset `from`. Returns the next offset to

@@ -18,6 +18,7 @@ use quorate_wire::end_quorum_epoch::{
 };
 use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, KeyFilter};
 use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
+use quorate_wire::hints::WIDE_WINDOW;
 use quorate_wire::list_offsets::{
     EARLIEST_TIMESTAMP, FIRST_SEGMENT_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition,
     ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -71,6 +72,8 @@ pub(crate) struct Session {
     /// The highest offset that this leader has reported as committed. It is the floor of new
     /// batches.
     pub(crate) committed: Offset,
+    /// Whether the last acknowledgement has allowed more than five ordered batches in flight.
+    pub(crate) has_wide_window: bool,
     /// The leader's last request to try again later, which explains a call that expires.
     pub(crate) busy: Option<ClientError>,
 }
@@ -190,6 +193,7 @@ impl Session {
         // A refusal has the base offset -1, or a committed one (`quorate_wire::hints`).
         self.committed = self.committed.max(partition.base_offset);
         self.check(api, partition.error_code, partition.error_message)?;
+        self.has_wide_window = partition.log_append_time_ms == WIDE_WINDOW;
         Ok(ProduceAck {
             base_offset: partition.base_offset,
         })

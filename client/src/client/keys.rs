@@ -1,12 +1,14 @@
 //! Writes and reads by key. Many tasks can share these calls.
 
 use super::Client;
-use crate::entries::{Entry, Lookup, TOO_LARGE, Write, batch_of, check_key};
+use crate::appender::Appender;
+use crate::entries::{Entry, Lookup, TOO_LARGE, Write, check_key};
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, Class};
 use bytes::Bytes;
 use quorate_format::{BATCH_BYTES_MAX, BatchError, BatchHeader, Decompressor};
 use quorate_raft::{Epoch, Offset};
+use std::sync::Arc;
 use tokio::time::Instant;
 
 impl Client {
@@ -20,23 +22,18 @@ impl Client {
     /// # Errors
     /// Only [`KeyError::Unknown`] leaves open whether the batch is stored.
     pub async fn append(&self, batch: Bytes) -> Result<Offset, KeyError> {
-        let append = Append::new(batch)?;
-        let class = match append.has_conditions {
-            true => Class::Keyed,
-            false => Class::Ordered,
+        let (append, has_conditions) = Append::of_batch(batch)?;
+        let class = if has_conditions {
+            Class::Keyed
+        } else {
+            Class::Ordered
         };
-        self.pipelines.write(class, append, Instant::now()).await
+        self.pipelines.write(class, append, Instant::now())?.await
     }
 
-    /// Appends like [`Self::append`], but a refusal keeps every later append of this client from
-    /// being stored. The log then has no gap in the caller's input.
-    #[doc(hidden)]
-    pub async fn append_or_stop(&self, batch: Bytes) -> Result<Offset, KeyError> {
-        let mut append = Append::new(batch)?;
-        append.stops_on_failure = true;
-        self.pipelines
-            .write(Class::Ordered, append, Instant::now())
-            .await
+    /// Creates an [`Appender`], the fastest way for one task to append a stream of records.
+    pub fn appender(&self) -> Appender {
+        Appender::new(Arc::clone(&self.pipelines))
     }
 
     /// Stores `writes` atomically at consecutive offsets, and returns the first offset. Concurrent
@@ -46,24 +43,26 @@ impl Client {
     /// [`KeyError::ConditionFailed`] identifies the failed write and the key's actual offset. See
     /// also [`Self::append`].
     pub async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
-        self.write_with(writes.iter().map(Write::size).sum(), || writes)
-            .await
+        self.write_with(writes.iter().map(Write::size).sum(), || {
+            Append::of_writes(writes)
+        })
+        .await
     }
 
-    /// Stores the writes that `make` returns, once there is memory for their `size` bytes.
-    async fn write_with<W: AsRef<[Write]>>(
+    /// Stores the batch that `encode` returns, once there is memory for its `size` bytes.
+    async fn write_with(
         &self,
         size: usize,
-        make: impl FnOnce() -> W,
+        encode: impl FnOnce() -> Result<Append, KeyError>,
     ) -> Result<Offset, KeyError> {
         if size > BATCH_BYTES_MAX {
             return Err(TOO_LARGE);
         }
         let began = Instant::now();
         let reserved = self.pipelines.reserve(size).await?;
-        let mut append = encode(make().as_ref())?;
+        let mut append = encode()?;
         append.reserved = Some(reserved);
-        self.pipelines.write(Class::Keyed, append, began).await
+        self.pipelines.write(Class::Keyed, append, began)?.await
     }
 
     /// Sets the value of a key, without a condition.
@@ -77,7 +76,7 @@ impl Client {
     ) -> Result<Offset, KeyError> {
         let (key, value) = (key.as_ref(), value.as_ref());
         let size = key.len() + value.len();
-        self.write_with(size, || [Write::put(key, value)]).await
+        self.write_with(size, || Append::of_put(key, value)).await
     }
 
     /// Deletes a key unconditionally. Succeeds even if the key does not exist.
@@ -114,15 +113,6 @@ impl Client {
         };
         Ok((lookup, found.leader_epoch))
     }
-}
-
-fn encode(writes: &[Write]) -> Result<Append, KeyError> {
-    let mut append = Append::new(batch_of(writes)?)?;
-    // A full log still accepts a batch of nothing but tombstones.
-    if writes.iter().all(Write::is_delete) {
-        append.prevent_merging();
-    }
-    Ok(append)
 }
 
 fn value_at(batch: &[u8], offset: Offset) -> Result<Bytes, BatchError> {

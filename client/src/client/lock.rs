@@ -10,7 +10,7 @@
 //! needs clocks that run at similar rates, but no synchronized ones. Fenced writes need no clock.
 
 use super::Client;
-use crate::entries::{Condition, Lookup, Write, batch_of};
+use crate::entries::{Condition, Lookup, Write};
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::pipeline::{Append, Class};
@@ -242,10 +242,10 @@ impl LockKeys {
     }
 
     async fn write(&self, writes: &[Write]) -> Result<Offset, KeyError> {
-        let append = Append::new(batch_of(writes)?)?;
+        let append = Append::of_writes(writes)?;
         self.client
             .pipelines
-            .write(Class::Lock, append, Instant::now())
+            .write(Class::Lock, append, Instant::now())?
             .await
     }
 }

@@ -36,6 +36,12 @@ pub(super) trait Workload {
     /// Queues requests on the session.
     fn send(&mut self, session: &mut Session, now: Instant);
 
+    /// Returns whether [`Self::send`] has paused after lengthy work. It must be called again, once
+    /// its requests are written and other tasks have run.
+    fn has_paused(&self) -> bool {
+        false
+    }
+
     /// Notes that more of the next response has arrived.
     fn on_partial_response(&mut self, _now: Instant) {}
 
@@ -188,7 +194,9 @@ impl<W: Workload> Driver<'_, W> {
         let successor = Arc::clone(&session.successor);
         let (mut heard_at, mut probe) = (Instant::now(), None);
         loop {
-            if self.is_concurrent {
+            if self.work.has_paused() {
+                yield_now().await;
+            } else if self.is_concurrent {
                 self.gather().await;
             }
             let (now, is_ending) = (Instant::now(), session.transport.has_ended());
@@ -201,6 +209,9 @@ impl<W: Workload> Driver<'_, W> {
             }
             if !is_ending {
                 self.work.send(session, now);
+                if self.work.has_paused() {
+                    self.arrival.notify_one();
+                }
                 // Cancelled calls may have been the only ones.
                 if !session.transport.awaits_response() && self.work.oldest().is_none() {
                     return Ok(());

@@ -14,10 +14,17 @@
 //! delayed copies. In the other lanes, each batch in flight has a producer of its own, because a
 //! failed condition is normal there and must not hold up the batches behind it.
 //!
+//! The log keeps the offsets of only five batches per producer. The ordered lane has more in flight
+//! only while the leader reports that every voter can find older offsets in its log. Any leader
+//! recognizes such a retry as a duplicate, so one that cannot find the offset causes `Unknown`, but
+//! never a second copy.
+//!
 //! After any setback, a lane waits for its remaining responses before it sends again.
 
-use super::append::{Append, Form, KEYED_BYTES_MAX, KEYLESS_BYTES_MAX};
-use super::queue::{Call, Queue};
+use super::append::Append;
+use super::batching::{self, BatchLimits, WriteCall};
+use super::form::{Form, KEYED_BYTES_MAX, KEYLESS_BYTES_MAX, NARROW_WINDOW_BYTES_MAX};
+use super::queue::Queue;
 use super::window::Window;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
@@ -25,15 +32,15 @@ use crate::producer::{BATCHES_KEPT, Producer};
 use crate::retry::BACKOFF_MIN;
 use crate::session::Session;
 use bytes::Bytes;
-use quorate_format::{BATCH_HEADER_BYTES, set_floor};
+use quorate_format::{Codec, set_floor};
 use quorate_raft::{ErrorCode, Offset};
 use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum number of batches in flight in a lane that is not ordered.
-const UNORDERED_BATCHES_MAX: usize = 256;
+/// Maximum number of batches in flight in a lane.
+const BATCHES_MAX: usize = 256;
 
 /// The kinds of writes. Each has its own queue and limits, so that it can overtake the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,11 +58,9 @@ impl Class {
     pub(super) const ALL: [Self; 3] = [Self::Lock, Self::Keyed, Self::Ordered];
 }
 
-type WriteCall = Call<Append, Offset>;
-
 struct Batch {
-    /// The calls without a result, each with the index of its first record.
-    parts: Vec<(i64, WriteCall)>,
+    /// The calls without a result.
+    parts: Vec<WriteCall>,
     bytes: Bytes,
     /// The producer that the client has assigned, if any.
     producer: Option<Producer>,
@@ -99,6 +104,8 @@ pub(super) struct Lane {
     sequence: Producer,
     /// The unused producers of any other lane. The last one is reused first, to keep them few.
     spare: Vec<Producer>,
+    /// Whether [`Self::send`] has stopped early, because compressing a batch takes a while.
+    pub(super) has_compressed: bool,
     merged_bytes_max: usize,
     /// When a batch last got its result. The deadlines of waiting calls count from no earlier, so a
     /// backlog slows its callers down instead of failing them.
@@ -120,7 +127,8 @@ impl Lane {
             resume_at: None,
             sequence: Producer::new(),
             spare: Vec::new(),
-            merged_bytes_max: KEYLESS_BYTES_MAX,
+            has_compressed: false,
+            merged_bytes_max: NARROW_WINDOW_BYTES_MAX,
             progressed_at: Instant::now(),
         }
     }
@@ -130,12 +138,13 @@ impl Lane {
         let mut batches = self.undecided.iter().chain(&self.sent);
         let first = batches.find_map(|batch| batch.parts.first());
         first
-            .map(|(_, call)| call.began)
+            .map(|call| call.began)
             .or_else(|| Some(self.queue.oldest()?.max(self.progressed_at)))
     }
 
     /// Queues as many batches on `session` as the limits allow, and returns their number.
     pub(super) fn send(&mut self, session: &mut Session, now: Instant) -> usize {
+        self.has_compressed = false;
         self.resume_at.take_if(|at| *at <= now);
         if self.resume_at.is_some() {
             return 0;
@@ -143,7 +152,7 @@ impl Lane {
         let before = self.sent.len();
         if self.sent.is_empty() {
             for batch in &mut self.undecided {
-                batch.parts.retain(|(_, call)| !call.is_cancelled());
+                batch.parts.retain(|call| !call.is_cancelled());
             }
             self.settle();
             // The sequence numbers after the retried batches may have been given up.
@@ -153,7 +162,8 @@ impl Lane {
                 self.transmit(session, batch.retry_bytes(session), batch);
             }
         }
-        while self.has_capacity()
+        while !self.has_compressed
+            && self.has_capacity(session)
             && let Some(batch) = self.next_batch(session, now)
         {
             self.transmit(session, batch.bytes.clone(), batch);
@@ -161,10 +171,11 @@ impl Lane {
         self.sent.len() - before
     }
 
-    fn has_capacity(&self) -> bool {
-        let batches_max = match self.is_ordered {
-            true => BATCHES_KEPT,
-            false => UNORDERED_BATCHES_MAX,
+    fn has_capacity(&self, session: &Session) -> bool {
+        let batches_max = if self.is_ordered && !session.has_wide_window {
+            BATCHES_KEPT
+        } else {
+            BATCHES_MAX
         };
         !self.is_draining && self.sent.len() < batches_max && self.window.is_open()
     }
@@ -182,50 +193,43 @@ impl Lane {
         }
     }
 
-    /// Takes the first waiting call, and the following ones that may share its batch.
-    fn take_calls(&self, may_merge: bool) -> Vec<WriteCall> {
-        let mut limit = self.merged_bytes_max.min(self.window.batch_bytes());
-        let (mut size, mut is_first) = (BATCH_HEADER_BYTES, true);
-        self.queue.take_while(|call| {
-            let Append { batch, form, .. } = &call.request;
-            size += batch.len() - BATCH_HEADER_BYTES;
-            limit = match form {
-                Form::Mergeable(own) if may_merge => limit.min(*own),
-                _ => 0,
-            };
+    fn batch_limits(&self, session: &Session) -> BatchLimits {
+        let mut merged_bytes_max = self.merged_bytes_max.min(self.window.batch_bytes());
+        if session.has_wide_window {
+            merged_bytes_max = merged_bytes_max.min(KEYLESS_BYTES_MAX);
+        }
+        BatchLimits {
+            may_merge: session.transport.hints().may_merge,
+            merged_bytes_max,
             // A batch outside the sequence keeps its place only if it travels alone.
-            let must_wait = *form == Form::Verbatim && self.is_ordered && !self.sent.is_empty();
-            !must_wait && (take(&mut is_first) || size <= limit)
-        })
+            allows_verbatim: !self.is_ordered || self.sent.is_empty(),
+        }
     }
 
     fn next_batch(&mut self, session: &Session, now: Instant) -> Option<Batch> {
-        let calls = self.take_calls(session.transport.hints().may_merge);
+        let mut calls = batching::take_calls(&self.queue, &self.batch_limits(session));
+        let mut count = 0;
+        for call in &mut calls {
+            call.began = call.began.max(self.progressed_at);
+            call.request.first_index = count;
+            count += call.request.count;
+        }
         let first = &calls.first()?.request;
-        let count = calls.iter().map(|call| call.request.count).sum();
         let producer = (first.form != Form::Verbatim).then(|| self.next_producer(count));
         self.is_draining |= self.is_ordered && producer.is_none();
-        let (floor, is_merged) = (session.committed, calls.len() > 1);
+        self.has_compressed = first.codec() != Codec::None;
+        let floor = session.committed;
+        let is_merged = calls.len() > 1 || first.is_divisible();
         let bytes = match producer {
             Some(producer) => {
-                let mut bytes = match is_merged {
-                    true => producer.merge(calls.iter().map(|call| &call.request.batch[..])),
-                    false => producer.stamp(&first.batch),
-                };
+                let mut bytes = batching::encode(&calls, producer);
                 set_floor(&mut bytes, session.checks_floors().then_some(floor));
                 bytes.into()
             }
             None => first.batch.clone(),
         };
-        let mut next_index = 0;
-        let parts = calls.into_iter().map(|mut call| {
-            call.began = call.began.max(self.progressed_at);
-            let index = next_index;
-            next_index += i64::from(call.request.count);
-            (index, call)
-        });
         Some(Batch {
-            parts: parts.collect(),
+            parts: calls,
             bytes,
             producer,
             floor,
@@ -277,8 +281,9 @@ impl Lane {
     }
 
     fn on_stored(&mut self, batch: Batch, base: Offset) {
-        for (index, call) in self.retire(batch) {
-            call.finish(Ok(base + index));
+        for call in self.retire(batch) {
+            let offset = base + i64::from(call.request.first_index);
+            call.finish(Ok(offset));
         }
         if !self.is_ordered {
             return;
@@ -299,13 +304,16 @@ impl Lane {
     fn on_refused(&mut self, mut batch: Batch, error: Arc<ClientError>) {
         if let Some(failed) = error.failed_condition() {
             // The rejection is recorded in the log, so it covers all attempts.
-            for (_, call) in self.retire(batch) {
+            for call in self.retire(batch) {
                 call.finish(Err(KeyError::ConditionFailed(failed)));
             }
             return self.break_sequence(error);
         }
-        // This error means that the batch is stored, at an offset that the leader has forgotten.
-        batch.is_in_doubt |= error.error_code() == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER);
+        if error.error_code() == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
+            // The batch is stored, so the sequence continues. Only the offset is lost.
+            batch.is_in_doubt = true;
+            return self.fail(batch, &error);
+        }
         if self.is_ordered && self.setback.is_some() {
             // The error may only be a consequence of the earlier one.
         } else if error.is_busy() {
@@ -317,8 +325,8 @@ impl Lane {
             if error.error_code() == Some(ErrorCode::MESSAGE_TOO_LARGE) {
                 self.merged_bytes_max = KEYED_BYTES_MAX;
             }
-            for (_, call) in &mut batch.parts {
-                call.request.prevent_merging();
+            for call in &mut batch.parts {
+                call.request.form = Form::Alone;
             }
             self.break_sequence(Arc::clone(&error));
         } else {
@@ -339,7 +347,7 @@ impl Lane {
 
     pub(super) fn on_disconnect(&mut self) {
         for mut batch in self.sent.drain(..) {
-            batch.is_in_doubt = true;
+            batch.is_in_doubt = !self.is_rest_unstored;
             self.undecided.push_back(batch);
         }
         self.window = Window::new();
@@ -360,7 +368,7 @@ impl Lane {
             match &broken_by {
                 _ if !needs_retry => {
                     let parts = self.retire(batch);
-                    self.queue.put_back(parts.into_iter().map(|(_, call)| call));
+                    batching::put_back(&self.queue, parts);
                 }
                 Some(error) => self.fail(batch, error),
                 None => self.undecided.push_front(batch),
@@ -371,7 +379,7 @@ impl Lane {
     /// Ends the calls that began at or before `cutoff`.
     pub(super) fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
         for batch in self.undecided.iter_mut().chain(&mut self.sent) {
-            for (_, call) in batch.parts.extract_if(.., |(_, call)| call.began <= cutoff) {
+            for call in batch.parts.extract_if(.., |call| call.began <= cutoff) {
                 call.finish(Err(KeyError::Unknown(Arc::clone(error))));
             }
         }
@@ -393,16 +401,13 @@ impl Lane {
             true => KeyError::Unknown(Arc::clone(error)),
             false => KeyError::Failed(Arc::clone(error)),
         };
-        for (_, call) in self.retire(batch) {
-            if call.request.stops_on_failure {
-                self.queue.close();
-            }
+        for call in self.retire(batch) {
             call.finish(Err(error.clone()));
         }
     }
 
     /// Frees the producer of a batch that will not be sent again, and returns its calls.
-    fn retire(&mut self, batch: Batch) -> Vec<(i64, WriteCall)> {
+    fn retire(&mut self, batch: Batch) -> Vec<WriteCall> {
         self.spare
             .extend(batch.producer.filter(|_| !self.is_ordered));
         batch.parts

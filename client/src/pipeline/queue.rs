@@ -6,65 +6,151 @@
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::task::{lock, task_ended};
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
+use std::mem::take;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-/// A request `R` whose caller waits for a result `T`.
-pub(super) struct Call<R, T> {
-    /// The call's place in the queue, which it regains if it is put back.
-    ticket: u64,
-    pub(super) began: Instant,
-    pub(super) request: R,
-    reply: oneshot::Sender<Result<T, KeyError>>,
+/// The number of slots for which an empty queue keeps its memory.
+const SLOTS_KEPT: usize = 4096;
+
+/// A request whose result has the type `T`.
+pub(crate) trait Request<T>: Sized {
+    /// Receives the result of a call for which no future waits.
+    fn on_detached_result(self, _result: Result<T, KeyError>) {}
 }
 
-impl<R, T> Call<R, T> {
+/// A call's place in the queue, which the call regains if it is put back.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Ticket {
+    number: u64,
+    /// The index among the calls into which the original one was split.
+    part: u32,
+}
+
+type Reply<T> = oneshot::Sender<Result<T, KeyError>>;
+
+/// A request `R` that waits for a result `T`.
+pub(super) struct Call<R, T> {
+    ticket: Ticket,
+    pub(super) began: Instant,
+    pub(super) request: R,
+    /// The channel to the caller's future, or `None` if the call is detached.
+    reply: Option<Reply<T>>,
+}
+
+impl<R: Request<T>, T> Call<R, T> {
     pub(super) fn is_cancelled(&self) -> bool {
-        self.reply.is_closed()
+        self.reply.as_ref().is_some_and(Reply::is_closed)
     }
 
     pub(super) fn finish(self, result: Result<T, KeyError>) {
-        // The caller may have cancelled.
-        let _ = self.reply.send(result);
+        match self.reply {
+            // The caller may have cancelled.
+            Some(reply) => drop(reply.send(result)),
+            None => self.request.on_detached_result(result),
+        }
+    }
+
+    /// Replaces a detached call with several, which share its place and its deadline.
+    pub(super) fn split(self, split: impl FnOnce(R) -> Vec<R>) -> Vec<Self> {
+        assert!(self.reply.is_none(), "a future has only one result");
+        let requests = split(self.request).into_iter();
+        let calls = requests.zip(0..).map(|(request, part)| Self {
+            ticket: Ticket {
+                part,
+                ..self.ticket
+            },
+            began: self.began,
+            request,
+            reply: None,
+        });
+        calls.collect()
     }
 }
 
-pub(super) struct Queue<R, T> {
+pub(crate) struct Queue<R, T> {
     state: Mutex<State<R, T>>,
     /// Wakes the background task when the queue is no longer empty.
     arrival: Arc<Notify>,
 }
 
+/// A place in the queue. A cancellation empties its slot, so that the other calls need not move.
+struct Slot<R, T> {
+    ticket: Ticket,
+    call: Option<Call<R, T>>,
+}
+
 struct State<R, T> {
-    calls: BTreeMap<u64, Call<R, T>>,
-    next_ticket: u64,
+    /// The slots in the order of their tickets. The first one is never empty.
+    slots: VecDeque<Slot<R, T>>,
+    empty_slots: usize,
+    next_number: u64,
     is_closed: bool,
 }
 
-/// The caller's end of a call.
-struct Caller<'a, R, T> {
-    queue: &'a Queue<R, T>,
-    ticket: u64,
-    result: oneshot::Receiver<Result<T, KeyError>>,
-}
+impl<R, T> State<R, T> {
+    fn remove(&mut self, ticket: Ticket) -> Option<Call<R, T>> {
+        let found = self.slots.binary_search_by_key(&ticket, |slot| slot.ticket);
+        let call = self.slots[found.ok()?].call.take()?;
+        self.empty_slots += 1;
+        if 2 * self.empty_slots > self.slots.len() {
+            self.slots.retain(|slot| slot.call.is_some());
+            self.empty_slots = 0;
+        }
+        self.skip_empty_slots();
+        Some(call)
+    }
 
-impl<R, T> Drop for Caller<'_, R, T> {
-    fn drop(&mut self) {
-        if !self.result.is_terminated() {
-            // Closing first keeps `put_back` from returning the call after this removal.
-            self.result.close();
-            lock(&self.queue.state).calls.remove(&self.ticket);
+    fn skip_empty_slots(&mut self) {
+        while self
+            .slots
+            .pop_front_if(|slot| slot.call.is_none())
+            .is_some()
+        {
+            self.empty_slots -= 1;
+        }
+        if self.slots.is_empty() {
+            self.slots.shrink_to(SLOTS_KEPT);
         }
     }
 }
 
-impl<R, T> Queue<R, T> {
+/// The future of a call's result. Dropping the future cancels the call.
+pub(crate) struct Caller<R, T> {
+    queue: Arc<Queue<R, T>>,
+    ticket: Ticket,
+    result: oneshot::Receiver<Result<T, KeyError>>,
+}
+
+impl<R, T> Future for Caller<R, T> {
+    type Output = Result<T, KeyError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Self::Output> {
+        let result = ready!(Pin::new(&mut self.result).poll(cx));
+        Poll::Ready(result.unwrap_or_else(|_| Err(KeyError::Unknown(Arc::new(task_ended())))))
+    }
+}
+
+impl<R, T> Drop for Caller<R, T> {
+    fn drop(&mut self) {
+        if !self.result.is_terminated() {
+            // Closing first keeps `put_back` from returning the call after this removal.
+            self.result.close();
+            lock(&self.queue.state).remove(self.ticket);
+        }
+    }
+}
+
+impl<R: Request<T>, T> Queue<R, T> {
     pub(super) fn new(arrival: &Arc<Notify>) -> Arc<Self> {
         let state = State {
-            calls: BTreeMap::new(),
-            next_ticket: 0,
+            slots: VecDeque::new(),
+            empty_slots: 0,
+            next_number: 0,
             is_closed: false,
         };
         Arc::new(Self {
@@ -73,59 +159,85 @@ impl<R, T> Queue<R, T> {
         })
     }
 
-    pub(super) async fn call(&self, request: R, began: Instant) -> Result<T, KeyError> {
-        let mut caller = self.push(request, began)?;
-        let result = (&mut caller.result).await;
-        result.unwrap_or_else(|_| Err(KeyError::Unknown(Arc::new(task_ended()))))
+    pub(super) fn call(
+        self: Arc<Self>,
+        request: R,
+        began: Instant,
+    ) -> Result<Caller<R, T>, KeyError> {
+        let (reply, result) = oneshot::channel();
+        Ok(Caller {
+            ticket: self.push(request, began, Some(reply))?,
+            queue: self,
+            result,
+        })
     }
 
-    fn push(&self, request: R, began: Instant) -> Result<Caller<'_, R, T>, ClientError> {
-        let (reply, result) = oneshot::channel();
+    /// Queues a call that cannot be cancelled, and whose result goes to the request itself.
+    pub(crate) fn call_detached(&self, request: R) -> Result<(), KeyError> {
+        self.push(request, Instant::now(), None).map(drop)
+    }
+
+    fn push(
+        &self,
+        request: R,
+        began: Instant,
+        reply: Option<Reply<T>>,
+    ) -> Result<Ticket, KeyError> {
         let mut state = lock(&self.state);
         if state.is_closed {
-            return Err(task_ended());
+            return Err(task_ended().into());
         }
-        let (ticket, was_empty) = (state.next_ticket, state.calls.is_empty());
-        state.next_ticket += 1;
-        state.calls.insert(
+        let ticket = Ticket {
+            number: state.next_number,
+            part: 0,
+        };
+        state.next_number += 1;
+        let was_empty = state.slots.is_empty();
+        let call = Some(Call {
             ticket,
-            Call {
-                ticket,
-                began,
-                request,
-                reply,
-            },
-        );
+            began,
+            request,
+            reply,
+        });
+        state.slots.push_back(Slot { ticket, call });
         drop(state);
         if was_empty {
             self.arrival.notify_one();
         }
-        Ok(Caller {
-            queue: self,
-            ticket,
-            result,
-        })
+        Ok(ticket)
     }
 
     /// Removes calls from the front for as long as `accept` returns true.
     pub(super) fn take_while(
         &self,
-        mut accept: impl FnMut(&Call<R, T>) -> bool,
+        mut accept: impl FnMut(&mut Call<R, T>) -> bool,
     ) -> Vec<Call<R, T>> {
-        let calls = &mut lock(&self.state).calls;
-        let mut taken = Vec::new();
-        while let Some(first) = calls.first_entry().filter(|first| accept(first.get())) {
-            taken.push(first.remove());
-        }
+        let mut state = lock(&self.state);
+        let mut slots = state.slots.iter_mut();
+        let end = slots.position(|slot| slot.call.as_mut().is_some_and(|call| !accept(call)));
+        let end = end.unwrap_or(state.slots.len());
+        let mut taken = Vec::with_capacity(end);
+        taken.extend(state.slots.drain(..end).filter_map(|slot| slot.call));
+        state.empty_slots -= end - taken.len();
+        state.skip_empty_slots();
         taken
     }
 
     /// Returns calls to their former places, unless they were cancelled meanwhile.
-    pub(super) fn put_back(&self, calls: impl IntoIterator<Item = Call<R, T>>) {
-        let wanted = calls.into_iter().filter(|call| !call.is_cancelled());
+    pub(super) fn put_back(
+        &self,
+        calls: impl IntoIterator<Item = Call<R, T>, IntoIter: DoubleEndedIterator>,
+    ) {
         let mut state = lock(&self.state);
-        if !state.is_closed {
-            state.calls.extend(wanted.map(|call| (call.ticket, call)));
+        if state.is_closed {
+            return;
+        }
+        // In reverse order, each call usually belongs at the front.
+        for call in calls.into_iter().rev().filter(|call| !call.is_cancelled()) {
+            let ticket = call.ticket;
+            let index = state.slots.partition_point(|slot| slot.ticket < ticket);
+            let call = Some(call);
+            state.slots.insert(index, Slot { ticket, call });
         }
     }
 
@@ -137,21 +249,51 @@ impl<R, T> Queue<R, T> {
     }
 
     pub(super) fn len(&self) -> usize {
-        lock(&self.state).calls.len()
+        let state = lock(&self.state);
+        state.slots.len() - state.empty_slots
     }
 
     pub(super) fn oldest(&self) -> Option<Instant> {
-        lock(&self.state)
-            .calls
-            .values()
-            .next()
-            .map(|call| call.began)
+        Some(lock(&self.state).slots.front()?.call.as_ref()?.began)
     }
 
     /// Ends all present and future calls, because they will never be sent.
     pub(super) fn close(&self) {
         let mut state = lock(&self.state);
         state.is_closed = true;
-        state.calls.clear();
+        state.empty_slots = 0;
+        let slots = take(&mut state.slots);
+        // The last call of a dropped appender frees the whole client, so the lock goes first.
+        drop(state);
+        drop(slots);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Request<()> for u32 {}
+
+    #[test]
+    fn cancelled_calls_behind_a_waiting_one_free_their_slots_and_keep_the_order() {
+        let queue = Queue::<u32, ()>::new(&Arc::default());
+        let mut callers = Vec::new();
+        for number in 0..1000 {
+            let caller = Arc::clone(&queue).call(number, Instant::now());
+            if number % 250 == 0 {
+                callers.push(caller);
+            }
+            assert!(lock(&queue.state).slots.len() <= 2 * callers.len() + 1);
+        }
+        let first = queue.take_while(|call| call.request == 0);
+        let next = queue.take_while(|call| call.request <= 500);
+        drop(callers.remove(1));
+        queue.put_back(first);
+        queue.put_back(next);
+        assert_eq!(queue.len(), 3);
+        let rest = queue.take_while(|_| true);
+        assert!(rest.iter().map(|call| call.request).eq([0, 500, 750]));
+        assert_eq!(queue.oldest(), None);
     }
 }

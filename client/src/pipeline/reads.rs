@@ -2,7 +2,7 @@
 //! into the queue.
 
 use super::driver::Workload;
-use super::queue::{Call, Queue};
+use super::queue::{Call, Queue, Request};
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
@@ -31,6 +31,8 @@ pub(crate) enum ReadResult {
     Records(Fetched),
     Offset(Offset),
 }
+
+impl Request<ReadResult> for Read {}
 
 pub(super) struct Reads {
     queue: Arc<Queue<Read, ReadResult>>,

@@ -70,6 +70,10 @@ impl Workload for Writes {
         }
     }
 
+    fn has_paused(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.has_compressed)
+    }
+
     fn on_response(
         &mut self,
         session: &mut Session,

@@ -1,7 +1,8 @@
 //! `quorate append`, which commits each line of standard input as a record.
 //!
-//! A thread reads lines into a bounded channel. The lines waiting there are appended concurrently,
-//! so the client merges them in order. Each offset is printed only after its record has committed.
+//! The lines go through the client's appender, which keeps their order and stops at the first
+//! failure. Each offset is printed only after its record has committed. Standard input and standard
+//! output each have a thread, so that a slow pipe cannot keep the client from its connection.
 
 use super::CliError;
 use super::args::{Addresses, AppendArgs};
@@ -9,138 +10,200 @@ use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::error::Failure;
 use super::output::Output;
 use bytes::Bytes;
-use futures_util::stream::{FuturesOrdered, StreamExt};
-use quorate_client::{Client, KeyError};
+use futures_util::future::select;
+use quorate_client::{AppendError, Appender, Client, Committed, KeyError};
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
 use quorate_raft::Offset;
 use quorate_wire::ListenerKind;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::pin::pin;
 use std::thread;
 use std::time::{Duration, Instant};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-/// The bounds on the number of lines that are appended at once.
-const BURST_LINES_MIN: usize = 32;
-const BURST_LINES_MAX: usize = 4096;
+/// The number of lines without an offset at which the command takes no more input.
+const PENDING_LINES_MAX: usize = 8192;
 
-/// The time that a burst should take at most, so that no line reaches its deadline while it waits
-/// behind others.
-const BURST_TIME: Duration = Duration::from_millis(500);
+/// The maximum number of lines in a [`Chunk`].
+const CHUNK_LINES_MAX: usize = 1024;
 
-/// The number of reads from standard input that may wait to be appended.
-const CHUNKS_MAX: usize = 32;
+/// The capacity of the channels from standard input and to standard output.
+const CHANNEL_CAPACITY: usize = 4;
 
 /// The lines that one read from standard input has completed.
 type Chunk = io::Result<Vec<Vec<u8>>>;
 
+/// The offsets of committed lines, each with the time that its commit took.
+type Commits = Vec<(Offset, Duration)>;
+
 /// Appends until standard input ends.
 pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
-    let mut input = Input::from_stdin()?;
     let Addresses(bootstrap) = &args.quorum.servers()?;
-    run_on_quorum(async |search| {
+    let (lines, input) = channel(CHANNEL_CAPACITY);
+    let (output, commits) = channel(CHANNEL_CAPACITY);
+    thread::Builder::new()
+        .name("append-input".into())
+        .spawn(move || send_lines(io::stdin().lock(), &lines))?;
+    let printer = thread::Builder::new()
+        .name("append-output".into())
+        .spawn(move || print_offsets(commits))?;
+    let mut command = AppendCommand {
+        key: args.key.as_deref().map(str::as_bytes),
+        input,
+        output,
+        pushed_at: VecDeque::new(),
+    };
+    let result = run_on_quorum(async |search| {
         let options = options(&args.quorum.topic);
-        let mut appender = Appender {
-            client: connect(bootstrap, ListenerKind::Client, options, search).await?,
-            key: args.key.as_deref().map(str::as_bytes),
-            out: Some(Output::new()),
-        };
-        Ok(match args.atomic {
-            true => appender.append_atomically(&mut input).await,
-            false => appender.append_in_bursts(&mut input).await,
-        })
-    })?
+        let client = connect(bootstrap, ListenerKind::Client, options, search).await?;
+        if args.atomic {
+            Ok(command.append_atomically(&client).await)
+        } else {
+            Ok(command.append_each(&mut client.appender()).await)
+        }
+    });
+    drop(command);
+    printer.join().expect("printing does not panic");
+    result?
 }
 
-struct Appender<'a> {
-    client: Client,
+struct AppendCommand<'a> {
     key: Option<&'a [u8]>,
-    out: Option<Output>,
+    input: Receiver<Chunk>,
+    output: Sender<Commits>,
+    /// The time at which each line without an offset was pushed.
+    pushed_at: VecDeque<Instant>,
 }
 
-impl Appender<'_> {
-    async fn append_in_bursts(&mut self, input: &mut Input) -> Result<(), Failure> {
-        let (mut line, mut lines_max) = (1, BURST_LINES_MIN);
+impl AppendCommand<'_> {
+    /// Commits each line as a record of its own.
+    async fn append_each(&mut self, appender: &mut Appender) -> Result<(), Failure> {
+        let read = self.push_input(appender).await;
+        while let Some(committed) = appender.committed().await.map_err(appender_failure)? {
+            self.report(&committed).await;
+        }
+        Ok(read?)
+    }
+
+    /// Pushes lines until the input ends or the appender stops, and reports commits meanwhile.
+    async fn push_input(&mut self, appender: &mut Appender) -> io::Result<()> {
         loop {
-            let (burst, began) = (input.next_burst(lines_max)?, now());
-            if burst.is_empty() {
-                return Ok(());
+            let lines = match self.next_event(appender).await {
+                Event::Committed(committed) => {
+                    self.report(&committed).await;
+                    continue;
+                }
+                Event::Input(lines) => lines?,
+                Event::End => return Ok(()),
+            };
+            for line in lines {
+                if appender
+                    .push_record(self.key, Some(&line), &[])
+                    .await
+                    .is_err()
+                {
+                    return Ok(());
+                }
+                self.pushed_at.push_back(now());
             }
-            self.append_each(&burst, line).await?;
-            line += burst.len();
-            lines_max = match began.elapsed() < BURST_TIME {
-                true => 2 * burst.len(),
-                false => burst.len() / 2,
-            }
-            .clamp(BURST_LINES_MIN, BURST_LINES_MAX);
         }
     }
 
-    /// Appends each line in a call of its own. `first` is the first line's number, for error
-    /// messages.
-    async fn append_each(&mut self, lines: &[Vec<u8>], first: usize) -> Result<(), Failure> {
-        let (now_ms, sent) = (unix_ms(), now());
-        // The futures are first polled in this order, which is the order of their records.
-        let mut appends = FuturesOrdered::new();
-        let mut encoded = Ok(());
-        for (line, number) in lines.iter().zip(first..) {
-            match batch(self.key, std::slice::from_ref(line), now_ms, number) {
-                Ok(batch) => appends.push_back(self.client.append_or_stop(batch)),
-                // The lines before this one are still appended.
-                Err(error) => {
-                    encoded = Err(error.into());
-                    break;
-                }
+    async fn next_event(&mut self, appender: &mut Appender) -> Event {
+        let input = async { self.input.recv().await.map_or(Event::End, Event::Input) };
+        let commit = async {
+            match appender.committed().await {
+                Ok(Some(committed)) => Event::Committed(committed),
+                Ok(None) => std::future::pending().await,
+                Err(_) => Event::End,
             }
+        };
+        if self.pushed_at.len() >= PENDING_LINES_MAX {
+            return commit.await;
         }
-        let mut results = appends.enumerate();
-        while let Some((index, result)) = results.next().await {
-            let offset = result.map_err(|error| failure(&error, first + index))?;
-            print_offset(&mut self.out, offset, sent.elapsed());
-        }
-        encoded
+        select(pin!(commit), pin!(input)).await.factor_first().0
+    }
+
+    async fn report(&mut self, committed: &Committed) {
+        let now = now();
+        let commits = committed.iter().map(|(_, offset)| {
+            let pushed_at = self.pushed_at.pop_front().expect("the line was pushed");
+            (offset, now - pushed_at)
+        });
+        let commits = commits.collect();
+        self.print(commits).await;
+    }
+
+    async fn print(&self, commits: Commits) {
+        // The append continues if standard output has failed.
+        let _ = self.output.send(commits).await;
     }
 
     /// Commits all lines as one batch.
-    async fn append_atomically(&mut self, input: &mut Input) -> Result<(), Failure> {
-        let (mut all, mut size) = (Vec::new(), 0);
-        while let Some(line) = input.next_burst(1)?.pop() {
-            size += line.len();
-            if size > BATCH_BYTES_MAX {
-                return Err(CliError::BatchTooLarge.into());
+    async fn append_atomically(&mut self, client: &Client) -> Result<(), Failure> {
+        let mut all = Vec::new();
+        let mut size = 0;
+        while let Some(lines) = self.input.recv().await {
+            for line in lines? {
+                size += line.len() + 1;
+                if size > BATCH_BYTES_MAX {
+                    return Err(CliError::BatchTooLarge.into());
+                }
+                all.push(line);
             }
-            all.push(line);
         }
         if all.is_empty() {
             return Ok(());
         }
-        let (batch, sent) = (batch(self.key, &all, unix_ms(), 1)?, now());
-        let base = self
-            .client
-            .append(batch)
-            .await
-            .map_err(|error| failure(&error, 1))?;
+        let batch = batch(self.key, &all, unix_ms(), 1)?;
+        let sent = now();
+        let base = client.append(batch).await.map_err(|error| {
+            let is_unknown = matches!(error, KeyError::Unknown(_));
+            failure(&error, 1, is_unknown.then_some(all.len() as u64))
+        })?;
         let elapsed = sent.elapsed();
-        for index in 0..all.len() {
-            print_offset(&mut self.out, base + index as i64, elapsed);
-        }
+        let commits = (0..all.len() as i64).map(|index| (base + index, elapsed));
+        self.print(commits.collect()).await;
         Ok(())
     }
 }
 
-/// Explains why the command stops at line `number`.
-fn failure(error: &KeyError, number: usize) -> Failure {
-    let (cause, is_unknown) = match error {
-        KeyError::Unknown(cause) => (cause.to_string(), true),
-        other => (other.to_string(), other.is_retriable()),
+/// The next thing that the command has to handle.
+enum Event {
+    Input(Chunk),
+    Committed(Committed),
+    /// The input has ended, or the appender has stopped.
+    End,
+}
+
+fn appender_failure(error: AppendError) -> Failure {
+    let number = error.stored.end + 1;
+    if let KeyError::Invalid(_) = error.cause {
+        let number = number as usize;
+        return CliError::LineTooLong { number }.into();
+    }
+    failure(
+        &error.cause,
+        number,
+        error.unknown.last().map(|last| last + 1),
+    )
+}
+
+/// Explains why the command stops at line `number`. The lines from there up to `last_unknown` may
+/// be committed.
+fn failure(error: &KeyError, number: u64, last_unknown: Option<u64>) -> Failure {
+    let cause = match error {
+        KeyError::Unknown(cause) => cause.to_string(),
+        other => other.to_string(),
     };
-    let outcome = match is_unknown {
-        true => "Lines without a printed offset may or may not be committed",
-        false => "Lines without a printed offset are not committed",
+    let outcome = match last_unknown {
+        Some(last) => format!("may or may not be committed, but none after line {last} is"),
+        None => "are not committed".to_owned(),
     };
     let cause = cause.trim_end_matches('.');
     Failure::Refused(format!(
-        "{cause}. The append stopped at line {number}. {outcome}"
+        "{cause}. The append stopped at line {number}. Lines without a printed offset {outcome}"
     ))
 }
 
@@ -168,68 +231,31 @@ fn batch(
     Ok(builder.build().into())
 }
 
-/// Prints a committed offset. If printing fails, it is disabled so that appending can continue.
-fn print_offset(output: &mut Option<Output>, offset: Offset, elapsed: Duration) {
-    let ms = elapsed.as_secs_f64() * 1000.0;
-    let line = format_args!("offset {offset} committed in {ms:.3} ms");
-    if let Some(out) = output
-        && let Err(error) = out.line(line).and_then(|()| out.flush())
-    {
-        if error.kind() != io::ErrorKind::BrokenPipe {
-            tracing::warn!(%error, "the append continues, but its offsets cannot be printed");
+/// Prints committed offsets until the channel is closed or standard output fails.
+fn print_offsets(mut commits: Receiver<Commits>) {
+    let mut out = Output::new();
+    while let Some(commits) = commits.blocking_recv() {
+        let printed = commits.iter().try_for_each(|(offset, elapsed)| {
+            let ms = elapsed.as_secs_f64() * 1000.0;
+            out.line(format_args!("offset {offset} committed in {ms:.3} ms"))
+        });
+        if let Err(error) = printed.and_then(|()| out.flush()) {
+            if error.kind() != io::ErrorKind::BrokenPipe {
+                tracing::warn!(%error, "the append continues, but its offsets cannot be printed");
+            }
+            return;
         }
-        *output = None;
     }
 }
 
-/// The lines that a thread reads from standard input.
-struct Input {
-    chunks: Receiver<Chunk>,
-    lines: VecDeque<Vec<u8>>,
-}
-
-impl Input {
-    fn from_stdin() -> io::Result<Self> {
-        let (sender, chunks) = sync_channel(CHUNKS_MAX);
-        let read = move || send_lines(io::stdin().lock(), &sender);
-        thread::Builder::new()
-            .name("append-input".into())
-            .spawn(read)?;
-        Ok(Self {
-            chunks,
-            lines: VecDeque::new(),
-        })
-    }
-
-    /// Blocks for one line, then also takes those already read. Returns an empty vector at the end
-    /// of the input.
-    fn next_burst(&mut self, lines_max: usize) -> Chunk {
-        if self.lines.is_empty()
-            && let Ok(chunk) = self.chunks.recv()
-        {
-            self.lines.extend(chunk?);
-        }
-        let mut ready = self.chunks.try_iter().take(CHUNKS_MAX);
-        while self.lines.len() < lines_max
-            && let Some(chunk) = ready.next()
-        {
-            self.lines.extend(chunk?);
-        }
-        Ok(self
-            .lines
-            .drain(..lines_max.min(self.lines.len()))
-            .collect())
-    }
-}
-
-fn send_lines(input: impl Read, chunks: &SyncSender<Chunk>) {
+fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
     let mut input = BufReader::with_capacity(64 << 10, input);
     let (mut chunk, mut has_warned) = (Vec::new(), false);
     for number in 1u64.. {
         let line = match next_line(&mut input) {
             Ok(Some(line)) => line,
             Ok(None) => return,
-            Err(error) => return drop(chunks.send(Err(error))),
+            Err(error) => return drop(chunks.blocking_send(Err(error))),
         };
         if !has_warned && let Some((found, tool)) = foreign_text(&line) {
             has_warned = true;
@@ -240,7 +266,12 @@ fn send_lines(input: impl Read, chunks: &SyncSender<Chunk>) {
         }
         chunk.push(line);
         let may_block = !input.buffer().contains(&b'\n');
-        if may_block && chunks.send(Ok(std::mem::take(&mut chunk))).is_err() {
+        let is_complete = may_block || chunk.len() == CHUNK_LINES_MAX;
+        if is_complete
+            && chunks
+                .blocking_send(Ok(std::mem::take(&mut chunk)))
+                .is_err()
+        {
             return;
         }
     }
@@ -322,18 +353,15 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_what_is_there() {
-        let (sender, chunks) = sync_channel(100);
-        let mut input = Input {
-            chunks,
-            lines: VecDeque::new(),
-        };
+    fn complete_lines_are_passed_on_before_a_read_that_may_block() {
+        let (sender, mut chunks) = channel(100);
+        let mut next = || chunks.try_recv().ok().map(Result::unwrap);
         send_lines(&b"1\n2\n3"[..], &sender);
-        assert_eq!(input.next_burst(4).unwrap(), [b"1", b"2", b"3"]);
-        send_lines(&[b'\n'; 5][..], &sender);
-        assert_eq!(input.next_burst(4).unwrap().len(), 4);
-        assert_eq!(input.next_burst(4).unwrap().len(), 1);
-        drop(sender);
-        assert!(input.next_burst(4).unwrap().is_empty());
+        assert_eq!(next().unwrap(), [b"1", b"2"]);
+        assert_eq!(next().unwrap(), [b"3"]);
+        send_lines(&[b'\n'; CHUNK_LINES_MAX + 1][..], &sender);
+        assert_eq!(next().unwrap().len(), CHUNK_LINES_MAX);
+        assert_eq!(next().unwrap().len(), 1);
+        assert_eq!(next(), None);
     }
 }

@@ -29,7 +29,7 @@ async fn append_numbers(client: &Client, count: u32) -> TestResult<Vec<Offset>> 
     Ok(offsets)
 }
 
-async fn headers_from(client: &mut Client, from: Offset) -> TestResult<Vec<BatchHeader>> {
+pub async fn headers_from(client: &mut Client, from: Offset) -> TestResult<Vec<BatchHeader>> {
     let fetched = client.fetch(from, 0, 1 << 20).await?;
     Ok(batches(&fetched.records)
         .flatten()
@@ -237,7 +237,7 @@ async fn backlog_that_outlasts_the_deadline_is_committed() -> TestResult {
     // Compressed batches are not merged, so these need 40 round trips.
     let record = gzipped(&batch([""]))?;
     assert!(
-        try_join_all((0..200).map(|_| client.append(record.clone())))
+        try_join_all((0..40 * 256).map(|_| client.append(record.clone())))
             .await?
             .is_sorted()
     );

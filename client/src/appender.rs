@@ -1,0 +1,235 @@
+//! The appender, through which one task appends a stream of records.
+//!
+//! The appender fills chunks (`pipeline/chunk.rs`), which are ordinary calls in the ordered lane and
+//! share its retries. It reads their results from a ledger (`pipeline/ledger.rs`). Every wait comes
+//! before the step that accepts a record or consumes a result, so all methods can be cancelled.
+
+use crate::append_results::{AppendError, Committed};
+use crate::key_error::KeyError;
+use crate::pipeline::{Append, Chunk, ChunkWriter, Class, Ledger, Pipelines, WriteQueue};
+use crate::records::unix_ms;
+use quorate_format::{BATCH_BYTES_MAX, Codec, Header, NewRecord};
+use std::collections::VecDeque;
+use std::fmt;
+use std::future::poll_fn;
+use std::sync::Arc;
+use tokio::task::yield_now;
+
+/// The size of the uncommitted chunks at which `push` waits. It is twice what a lane has in flight.
+const UNCOMMITTED_BYTES_MAX: usize = 8 << 20;
+
+/// The memory that a chunk needs in addition to its records, rounded up.
+const CHUNK_OVERHEAD_BYTES: usize = 512;
+
+/// The codec with which an [`Appender`] compresses its batches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Compression {
+    /// No compression.
+    #[default]
+    None,
+    /// The gzip codec.
+    Gzip,
+    /// The Snappy codec.
+    Snappy,
+    /// The LZ4 codec.
+    Lz4,
+    /// The Zstandard codec.
+    Zstd,
+}
+
+/// Appends a stream of records in order and exactly once, without a task or an allocation for each.
+/// [`Client::appender`](crate::Client::appender) creates one.
+///
+/// ```no_run
+#[doc = include_str!("../examples/appender.rs")]
+/// ```
+///
+/// A background task sends the records as soon as it gets to run, so there is no linger time. The
+/// task belongs to the runtime on which the records were pushed, so flush before you leave that
+/// runtime.
+///
+/// The first failure stops the appender, so that the log has no gap in its records. Every method
+/// then returns an [`AppendError`], which says which records are stored.
+///
+/// All methods can be cancelled. A cancelled `push` has not taken its record, and a cancelled
+/// [`Self::committed`] loses no offset.
+///
+/// The records of a dropped appender are still sent. If that fails, or the runtime ends first, the
+/// client logs a `tracing` error, or writes to standard error if there is no subscriber.
+#[must_use]
+pub struct Appender {
+    pipelines: Arc<Pipelines>,
+    /// The queue that has received the uncommitted chunks.
+    queue: Option<Arc<WriteQueue>>,
+    ledger: Arc<Ledger>,
+    codec: Codec,
+    open_chunk: Option<ChunkWriter>,
+    /// The closed chunks that may be uncommitted, oldest first.
+    closed_chunks: VecDeque<ClosedChunk>,
+    /// The total memory of `closed_chunks`.
+    closed_bytes: usize,
+    last_chunk_bytes: usize,
+}
+
+struct ClosedChunk {
+    /// The number of the first record after the chunk.
+    end: u64,
+    bytes: usize,
+}
+
+impl fmt::Debug for Appender {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Appender")
+            .field("pushed", &self.ledger.pushed())
+            .field("codec", &self.codec)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Appender {
+    pub(crate) fn new(pipelines: Arc<Pipelines>) -> Self {
+        Self {
+            ledger: Ledger::new(pipelines.clone()),
+            pipelines,
+            queue: None,
+            codec: Codec::None,
+            open_chunk: None,
+            closed_chunks: VecDeque::new(),
+            closed_bytes: 0,
+            last_chunk_bytes: 0,
+        }
+    }
+
+    /// Sets the compression of later batches. A batch that does not shrink is sent uncompressed.
+    pub fn compression(mut self, compression: Compression) -> Self {
+        self.codec = match compression {
+            Compression::None => Codec::None,
+            Compression::Gzip => Codec::Gzip,
+            Compression::Snappy => Codec::Snappy,
+            Compression::Lz4 => Codec::Lz4,
+            Compression::Zstd => Codec::Zstd,
+        };
+        self
+    }
+
+    /// Adds a record with this value and the current time. Returns the record's number, which counts
+    /// from 0, without waiting for the commit. Waits while 8 MiB of records are uncommitted.
+    ///
+    /// # Errors
+    /// Fails if the appender has stopped. A record of more than 8 MiB stops it.
+    pub async fn push(&mut self, value: impl AsRef<[u8]>) -> Result<u64, AppendError> {
+        let value = value.as_ref();
+        self.push_record(None, Some(value), &[]).await
+    }
+
+    /// Adds a record with a key, like [`Self::push`].
+    ///
+    /// # Errors
+    /// See [`Self::push`].
+    pub async fn push_keyed(
+        &mut self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<u64, AppendError> {
+        let key = key.as_ref();
+        let value = value.as_ref();
+        self.push_record(Some(key), Some(value), &[]).await
+    }
+
+    /// Adds a record with headers, like [`Self::push`]. A record without a value deletes its key.
+    ///
+    /// # Errors
+    /// See [`Self::push`].
+    pub async fn push_record(
+        &mut self,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[Header<'_>],
+    ) -> Result<u64, AppendError> {
+        let record = NewRecord {
+            timestamp: unix_ms(),
+            key,
+            value,
+            headers,
+        };
+        let chunk = self.open_chunk.as_mut();
+        if self.ledger.is_stopped() || !chunk.is_some_and(|chunk| chunk.try_push(record)) {
+            self.push_to_new_chunk(record).await?;
+        }
+        Ok(self.ledger.count_record())
+    }
+
+    /// Waits for the offsets of the next records, in the order of their pushes. Returns `None` at
+    /// once if the offsets of all pushed records have been returned.
+    ///
+    /// Calling this method is optional. The appender keeps the newest 65,536 unread results, each
+    /// of which covers at least one batch.
+    ///
+    /// # Errors
+    /// Fails if the appender has stopped, after returning the offsets of the stored records.
+    pub async fn committed(&mut self) -> Result<Option<Committed>, AppendError> {
+        poll_fn(|cx| self.ledger.poll_committed(cx)).await
+    }
+
+    /// Waits until all pushed records are committed. Their offsets remain available from
+    /// [`Self::committed`].
+    ///
+    /// # Errors
+    /// Fails if the appender has stopped.
+    pub async fn flush(&mut self) -> Result<(), AppendError> {
+        self.wait_until_stored(self.ledger.pushed()).await
+    }
+
+    async fn push_to_new_chunk(&mut self, record: NewRecord<'_>) -> Result<(), AppendError> {
+        if let Some(chunk) = self.open_chunk.take() {
+            let end = self.ledger.pushed();
+            let bytes = chunk.bytes + CHUNK_OVERHEAD_BYTES;
+            self.closed_chunks.push_back(ClosedChunk { end, bytes });
+            self.closed_bytes += bytes;
+            self.last_chunk_bytes = chunk.bytes;
+            if chunk.is_full {
+                // The background task may need this thread to send the chunk.
+                yield_now().await;
+            }
+        }
+        self.wait_until_stored(0).await?;
+        while self.closed_bytes >= UNCOMMITTED_BYTES_MAX {
+            self.wait_until_stored(self.closed_chunks[0].end).await?;
+        }
+        let Err(cause) = self.queue_chunk(record) else {
+            return Ok(());
+        };
+        // The earlier records are still stored.
+        self.flush().await?;
+        self.ledger.stop(cause);
+        self.flush().await
+    }
+
+    /// Opens a chunk with `record`, and hands the chunk to the lane.
+    fn queue_chunk(&mut self, record: NewRecord) -> Result<(), KeyError> {
+        if record.batch_bytes() > BATCH_BYTES_MAX {
+            return Err(KeyError::Invalid(
+                "the next record does not fit into a batch of 8 MiB. Split it into smaller records",
+            ));
+        }
+        // Each runtime has its own queue, and order holds only within a queue.
+        let queue = match &mut self.queue {
+            Some(queue) if !self.closed_chunks.is_empty() => queue,
+            unused => unused.insert(self.pipelines.write_queue(Class::Ordered)?),
+        };
+        let (chunk, writer) = Chunk::open(&self.ledger, self.codec, record, self.last_chunk_bytes);
+        queue.call_detached(Append::of_chunk(chunk))?;
+        self.open_chunk = Some(writer);
+        Ok(())
+    }
+
+    /// Waits until at least `count` records are stored, and forgets the committed chunks.
+    async fn wait_until_stored(&mut self, count: u64) -> Result<(), AppendError> {
+        let stored = poll_fn(|cx| self.ledger.poll_stored(cx, count)).await?;
+        while let Some(chunk) = self.closed_chunks.pop_front_if(|chunk| chunk.end <= stored) {
+            self.closed_bytes -= chunk.bytes;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! Selects the waiting calls that share the next batch, and encodes that batch.
+
+use super::append::Append;
+use super::form::Form;
+use super::queue::{Call, Queue};
+use crate::producer::Producer;
+use quorate_format::{BATCH_HEADER_BYTES, Codec, compress_batch};
+use quorate_raft::Offset;
+
+pub(super) type WriteCall = Call<Append, Offset>;
+
+/// The limits on the next batch of a lane.
+pub(super) struct BatchLimits {
+    /// Whether the leader lets separate records share a batch.
+    pub(super) may_merge: bool,
+    pub(super) merged_bytes_max: usize,
+    /// Whether the batch may lie outside the lane's sequence.
+    pub(super) allows_verbatim: bool,
+}
+
+/// Takes the calls of the next batch, which the caller must send. Returns none if none can be sent.
+pub(super) fn take_calls(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<WriteCall> {
+    let must_split = |call: &mut WriteCall| {
+        call.request.is_divisible() && (!limits.may_merge || call.request.form == Form::Alone)
+    };
+    loop {
+        let mut calls = take_mergeable(queue, limits);
+        if calls.is_empty() {
+            return calls;
+        }
+        if let Some(call) = calls.pop_if(must_split) {
+            queue.put_back(call.split(Append::split));
+        }
+        // The chunks of a stopped appender end here.
+        calls.retain_mut(|call| {
+            let chunk = call.request.chunk.as_mut();
+            chunk.is_none_or(|chunk| chunk.receipt.try_send())
+        });
+        if !calls.is_empty() {
+            return calls;
+        }
+    }
+}
+
+/// Takes the first waiting call, and the following ones that may share its batch.
+fn take_mergeable(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<WriteCall> {
+    let mut bytes_max = limits.merged_bytes_max;
+    let mut bytes = BATCH_HEADER_BYTES;
+    let mut codec = None;
+    queue.take_while(|call| {
+        let append = &mut call.request;
+        append.seal();
+        bytes += append.batch.len() - BATCH_HEADER_BYTES;
+        bytes_max = append.form.merged_bytes_max(bytes_max);
+        match codec.replace(append.codec()) {
+            None => append.form != Form::Verbatim || limits.allows_verbatim,
+            Some(previous) => limits.may_merge && bytes <= bytes_max && previous == append.codec(),
+        }
+    })
+}
+
+/// Returns calls to the queue after a batch that has stored none of their records.
+pub(super) fn put_back(queue: &Queue<Append, Offset>, mut calls: Vec<WriteCall>) {
+    for call in &mut calls {
+        if let Some(chunk) = &mut call.request.chunk {
+            chunk.receipt.on_put_back();
+        }
+    }
+    queue.put_back(calls);
+}
+
+/// Returns one batch of `producer` with the records of `calls`.
+pub(super) fn encode(calls: &[WriteCall], producer: Producer) -> Vec<u8> {
+    let plain = match calls {
+        [call] => producer.stamp(&call.request.batch),
+        _ => producer.merge(calls.iter().map(|call| &call.request.batch[..])),
+    };
+    match calls[0].request.codec() {
+        Codec::None => plain,
+        codec => compress_batch(&plain, codec).unwrap_or(plain),
+    }
+}
