@@ -1,10 +1,19 @@
 //! Drops the client's futures at random points while leaders die and hang and responses are lost.
+//! An appender shares the lane with these calls (`appender.rs`).
 //! Afterwards, the log must agree with everything that the client has reported.
 //!
 //! `SEED` selects other calls, cancellations and faults. The timing of real nodes still varies.
 
-use crate::common::keys::{client_with, gzipped, lose_responses, records_until, relayed};
+mod appender;
+
+use super::make_leader;
+use super::older_releases::{FIFTH, release, switch};
+use super::restoring::{SMALL, log_start};
+use crate::common::keys::{
+    client_with, gzipped, lose_responses, records_until, relayed, set_policy,
+};
 use crate::common::{TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, pause, s, wait_for};
+use appender::{Stream, check_streams, push_streams};
 use fastrand::Rng;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -17,14 +26,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 const CALLS_AT_ONCE: usize = 48;
 const VALUE_BYTES_MAX: usize = 8 << 10;
 
-/// The batches of the live calls, and five merged batches of calls that were dropped in flight. A
-/// record has a header of its own before it is merged, so those take up to twice their size.
-const HELD_BYTES_MAX: usize = CALLS_AT_ONCE * (VALUE_BYTES_MAX + 200) + 2 * 5 * (256 << 10);
+/// The batches of the live calls, and those of calls that were dropped in flight: the window, one
+/// more merged batch, and the header that each record has before it is merged.
+const HELD_BYTES_MAX: usize = CALLS_AT_ONCE * (VALUE_BYTES_MAX + 200) + (4 << 20) + (512 << 10);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
@@ -182,7 +192,8 @@ fn inject(fault: u8, voters: &mut Voters, network: &Network, progress: &Progress
     Ok(voters.wait_until_caught_up(id)?)
 }
 
-fn check(log: &[LogRecord], mut reports: Vec<Report>) {
+/// Compares the log with the results of the calls, and returns how many of those are unknown.
+fn check(log: &[LogRecord], mut reports: Vec<Report>) -> usize {
     let mut stored = HashMap::new();
     for record in log {
         let number = record.value.as_ref().and_then(|value| value.first_chunk());
@@ -225,39 +236,132 @@ fn check(log: &[LogRecord], mut reports: Vec<Report>) {
         reports.len()
     );
     assert!(dropped > 0);
+    unknown
 }
 
-async fn run(setting: &str) -> TestResult {
-    let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
-    let (mut voters, network) = relayed(fault_voters(3).setting(setting).configure()?)?;
-    let options = ClientOptions {
-        deadline: s(600),
-        ..ClientOptions::default()
-    };
-    let (client, progress) = (client_with(&voters, options).await?, Arc::default());
-    let reader = tokio::spawn(follow(client.records(Start::Earliest).await?, rng.fork()));
-    let writer = tokio::spawn(write(client.clone(), Arc::clone(&progress), rng.fork()));
-    let mut faults = [0, 1, 2, 3].repeat(2);
-    rng.shuffle(&mut faults);
-    for fault in faults {
-        progress.wait_for_writes();
-        inject(fault, &mut voters, &network, &progress)?;
+/// A quorum, and a client whose appender writes to it.
+struct Scenario {
+    rng: Rng,
+    voters: Voters,
+    network: Network,
+    client: Client,
+    progress: Arc<Progress>,
+    streams: JoinHandle<Vec<Stream>>,
+}
+
+impl Scenario {
+    async fn start(setting: &str) -> TestResult<Self> {
+        let mut rng = Rng::with_seed(std::env::var("SEED").map_or(Ok(1), |seed| seed.parse())?);
+        let (voters, network) = relayed(fault_voters(3).setting(setting).configure()?)?;
+        let options = ClientOptions {
+            deadline: s(600),
+            ..ClientOptions::default()
+        };
+        let client = client_with(&voters, options).await?;
+        let progress = Arc::default();
+        let streams = tokio::spawn(push_streams(
+            client.clone(),
+            Arc::clone(&progress),
+            rng.fork(),
+        ));
+        Ok(Self {
+            rng,
+            voters,
+            network,
+            client,
+            progress,
+            streams,
+        })
     }
-    progress.is_over.store(true, SeqCst);
+
+    /// Injects each kind of fault once, in a random order.
+    fn inject_faults(&mut self) -> TestResult {
+        let mut faults = [0, 1, 2, 3];
+        self.rng.shuffle(&mut faults);
+        for fault in faults {
+            self.progress.wait_for_writes();
+            inject(fault, &mut self.voters, &self.network, &self.progress)?;
+        }
+        Ok(())
+    }
+
+    /// Stops the appender, and checks its records. Returns the log, and how often an appender failed.
+    async fn finish(&mut self) -> TestResult<(Vec<LogRecord>, usize)> {
+        self.progress.is_over.store(true, SeqCst);
+        let streams = (&mut self.streams).await?;
+        let log = records_until(&self.client, self.client.put("end", "").await?).await?;
+        check_streams(&log, &streams);
+        let failures = streams
+            .iter()
+            .filter(|stream| stream.error.is_some())
+            .count();
+        Ok((log, failures))
+    }
+}
+
+/// Adds single calls and a reader to a scenario. Returns the number of unknown results.
+async fn run(setting: &str) -> TestResult<usize> {
+    let mut scenario = Scenario::start(setting).await?;
+    let Scenario {
+        client,
+        progress,
+        rng,
+        ..
+    } = &mut scenario;
+    let reader = tokio::spawn(follow(client.records(Start::Earliest).await?, rng.fork()));
+    let writer = tokio::spawn(write(client.clone(), Arc::clone(progress), rng.fork()));
+    scenario.inject_faults()?;
+    scenario.inject_faults()?;
+    scenario.progress.is_over.store(true, SeqCst);
     let reports = writer.await?;
-    let log = records_until(&client, client.put("end", "").await?).await?;
+    let (mut log, failures) = scenario.finish().await?;
     let followed = timeout(WAIT_LIMIT, reader).await??;
     assert!(log.iter().map(|record| record.offset).eq(followed));
-    check(&log, reports);
-    Ok(())
+    log.retain(|record| appender::identify(record).is_none());
+    Ok(check(&log, reports) + failures)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_and_order_are_right_when_calls_are_dropped_during_faults() -> TestResult {
-    run("").await
+    assert_eq!(run("").await?, 0, "a failover has caused Unknown");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_and_order_are_right_when_the_log_keeps_forgetting_producers() -> TestResult {
-    run("producer.ids.max=16\nproducer.id.expiration.ms=50").await
+    run("producer.ids.max=16\nproducer.id.expiration.ms=50").await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn appender_reports_true_results_during_faults_and_compaction() -> TestResult {
+    let mut scenario = Scenario::start(SMALL).await?;
+    wait_for("the new policy", || {
+        let finished = set_policy(&scenario.voters, &["cleanup.policy=compact"]);
+        finished.status.success().then_some(())
+    });
+    wait_for("a compaction", || {
+        (log_start(&scenario.voters, 1) > Some(0)).then_some(())
+    });
+    scenario.inject_faults()?;
+    scenario.finish().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn appender_reports_true_results_when_a_leader_of_0_5_0_takes_over() -> TestResult {
+    let old = release(FIFTH);
+    let mut scenario = Scenario::start("").await?;
+    scenario.progress.wait_for_writes();
+    let leader = scenario.voters.leader()?.leader_id;
+    let downgraded = scenario.voters.others(leader)[0];
+    // The client fills its wide window, because it does not hear of the downgrade.
+    lose_responses(&scenario.network, leader);
+    switch(&mut scenario.voters, downgraded, &old)?;
+    make_leader(&scenario.voters, downgraded);
+    scenario.network.break_connections(leader);
+    scenario.network.heal();
+    scenario.inject_faults()?;
+    scenario.finish().await?;
+    Ok(())
 }

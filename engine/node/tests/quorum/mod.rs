@@ -5,9 +5,11 @@
 mod addresses;
 mod addresses_of_commands;
 mod all_killed;
+mod client_appender;
 mod client_faults;
 mod client_locks;
 mod client_pipeline;
+mod client_window;
 mod cluster_id;
 mod compacted;
 mod damaged_snapshots;

@@ -1,0 +1,236 @@
+//! Tests the client's appender. `client_faults.rs` also runs it through failovers.
+
+use super::client_pipeline::headers_from;
+use crate::common::keys::{client_of, lose_responses, records_until, relayed, set_policy};
+use crate::common::{TestResult, WAIT_LIMIT, read_all, s, voter, wait_for};
+use futures_util::FutureExt;
+use quorate_client::protocol::Codec;
+use quorate_client::{
+    AppendError, Appender, ClientBuilder, Compression, ErrorCode, KeyError, Offset, Start, batch,
+};
+use std::ops::Range;
+use tokio::time::timeout;
+
+/// Returns the offsets of all stored records, and the error if the appender has stopped.
+async fn results(appender: &mut Appender) -> (Vec<Offset>, Option<AppendError>) {
+    let mut offsets = Vec::new();
+    loop {
+        match appender.committed().await {
+            Ok(Some(committed)) => {
+                assert_eq!(committed.records.start, offsets.len() as u64);
+                offsets.extend(committed.iter().map(|(_, offset)| offset));
+            }
+            end => return (offsets, end.err()),
+        }
+    }
+}
+
+fn ranges(error: &AppendError) -> [Range<u64>; 3] {
+    [&error.stored, &error.unknown, &error.not_stored].map(Range::clone)
+}
+
+#[tokio::test]
+async fn records_keep_their_fields_and_share_batches_with_each_codec() -> TestResult {
+    let voter = voter().start()?;
+    let mut client = client_of(&voter).await?;
+    for (compression, codec) in [
+        (Compression::None, Codec::None),
+        (Compression::Gzip, Codec::Gzip),
+        (Compression::Snappy, Codec::Snappy),
+        (Compression::Lz4, Codec::Lz4),
+        (Compression::Zstd, Codec::Zstd),
+    ] {
+        let mut appender = client.appender().compression(compression);
+        for number in 0..1000_u64 {
+            let key = number.to_be_bytes();
+            let value = (number % 2 == 0).then_some(&[7; 50][..]);
+            let headers = [("name", Some(&key[..]))];
+            assert_eq!(
+                appender.push_record(Some(&key), value, &headers).await?,
+                number
+            );
+        }
+        appender.flush().await?;
+        let (offsets, _) = results(&mut appender).await;
+        assert_eq!(offsets.len(), 1000);
+        let headers = headers_from(&mut client, offsets[0]).await?;
+        assert!(headers.len() < 10 && headers.iter().all(|header| header.size <= 16 << 10));
+        assert_eq!(headers[0].codec(), codec);
+        let mut log = client.records(offsets[0]).await?;
+        for (number, offset) in (0_u64..).zip(offsets) {
+            let record = log.next().await.expect("a record")?;
+            assert_eq!(record.offset, offset);
+            assert_eq!(record.key.as_deref(), Some(&number.to_be_bytes()[..]));
+            assert_eq!(record.value.is_some(), number % 2 == 0);
+            assert_eq!(record.headers, [("name".into(), record.key)]);
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn record_is_sent_without_a_flush_and_after_the_client_is_dropped() -> TestResult {
+    let voter = voter().start()?;
+    let mut log = client_of(&voter).await?.records(Start::Earliest).await?;
+    let mut next_value = async || -> TestResult<_> {
+        Ok(timeout(WAIT_LIMIT, log.next())
+            .await?
+            .expect("a record")?
+            .value)
+    };
+    let mut appender = client_of(&voter).await?.appender();
+    appender.push("lone").await?;
+    assert_eq!(next_value().await?, Some("lone".into()));
+    appender.push("last").await?;
+    drop(appender);
+    assert_eq!(next_value().await?, Some("last".into()));
+    Ok(())
+}
+
+#[test]
+fn records_that_end_with_their_runtime_are_logged() -> TestResult {
+    let voter = voter().start()?;
+    let path = voter.directory().join("client.log");
+    let subscriber = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path)?);
+    let _default = tracing::subscriber::set_default(subscriber.finish());
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let mut appender = runtime.block_on(client_of(&voter))?.appender();
+    runtime.block_on(appender.push("stored"))?;
+    runtime.block_on(appender.flush())?;
+    runtime.block_on(appender.push("lost"))?;
+    drop(appender);
+    drop(runtime);
+    assert!(std::fs::read_to_string(path)?.contains("after storing 1 of 2 records"));
+    Ok(())
+}
+
+#[test]
+fn allocations_grow_with_batches_and_not_with_records() -> TestResult {
+    let voter = voter().start()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let mut appender = runtime.block_on(client_of(&voter))?.appender();
+    let push_all = async {
+        for _ in 0..50_000 {
+            appender
+                .push_record(None, Some(b"value"), &[("name", None)])
+                .await?;
+        }
+        appender.flush().await
+    };
+    let counted = allocation_counter::measure(|| runtime.block_on(push_all).expect("commits"));
+    assert!((1..2500).contains(&counted.count_total), "{counted:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn refused_record_stops_only_its_appender_and_exactly_there() -> TestResult {
+    let voter = voter().start()?;
+    set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
+    let client = client_of(&voter).await?;
+    let mut refused = client.appender();
+    let mut other = client.appender();
+    let mut pushed = 0;
+    for number in 0..1000 {
+        // A compacted log refuses a record without a key.
+        let key = format!("refused {number}");
+        let key = (number != 300).then_some(key.as_bytes());
+        pushed += u64::from(refused.push_record(key, Some(&[0; 100]), &[]).await.is_ok());
+        other.push_keyed(format!("other {number}"), "").await?;
+    }
+    other.flush().await?;
+    let (offsets, error) = results(&mut refused).await;
+    let error = error.expect("a refusal");
+    assert_eq!(offsets.len(), 300);
+    assert_eq!(ranges(&error), [0..300, 300..300, 300..pushed]);
+    let KeyError::Failed(cause) = &error.cause else {
+        panic!("{error}")
+    };
+    assert_eq!(cause.error_code(), Some(ErrorCode::INVALID_RECORD));
+    let again = refused
+        .push_keyed("late", "")
+        .await
+        .expect_err("it has stopped");
+    assert_eq!(ranges(&again), ranges(&error));
+    assert_eq!(
+        records_until(&client, client.put("end", "").await?)
+            .await?
+            .len(),
+        1300
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn failed_condition_or_oversized_record_leaves_the_earlier_records_stored() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let mut appender = client.appender();
+    appender.push_keyed("key", "first").await?;
+    let if_absent = [("quorate.if.absent", None)];
+    appender
+        .push_record(Some(b"key"), Some(b""), &if_absent)
+        .await?;
+    let error = appender.flush().await.expect_err("the key exists");
+    assert!(matches!(error.cause, KeyError::ConditionFailed(_)));
+    assert_eq!(ranges(&error), [0..1, 1..1, 1..2]);
+
+    let mut appender = client.appender();
+    appender.push("small").await?;
+    let error = appender
+        .push(vec![0; 8 << 20])
+        .await
+        .expect_err("too large");
+    assert!(matches!(error.cause, KeyError::Invalid(_)));
+    assert_eq!(ranges(&error), [0..1, 1..1, 1..1]);
+    assert_eq!(read_all(&voter.bootstrap()).len(), 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn push_waits_at_8_mib_and_takes_no_record_if_it_is_cancelled() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let mut appender = client.appender();
+    let value = vec![0; 1 << 20];
+    // The background task cannot run during this loop.
+    let accepted = (0..100).filter(|_| appender.push(&value).now_or_never().is_some());
+    assert_eq!(accepted.count(), 8);
+    assert_eq!(appender.push("next").await?, 8);
+    let (offsets, _) = results(&mut appender).await;
+    assert_eq!(offsets[8], offsets[0] + 8);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deadline_divides_the_records_into_stored_unknown_and_not_stored() -> TestResult {
+    let (voter, network) = relayed(voter().alone().configure()?)?;
+    let client = ClientBuilder::new(voter.bootstrap())
+        .deadline(s(3))
+        .connect()
+        .await?;
+    let mut appender = client.appender();
+    appender.push("stored").await?;
+    appender.flush().await?;
+    let end = voter.leader()?.high_watermark;
+    lose_responses(&network, 1);
+    appender.push("unknown").await?;
+    wait_for("the commit", || {
+        (voter.try_leader()?.high_watermark > end).then_some(())
+    });
+    let error = loop {
+        if let Err(error) = appender.push([0; 1000]).await {
+            break error;
+        }
+    };
+    assert_eq!(error.stored, 0..1);
+    assert!(!error.unknown.is_empty() && !error.not_stored.is_empty());
+    network.break_connections(1);
+    network.heal();
+    let log = records_until(&client, client.append(batch(["end"])).await?).await?;
+    assert!(error.unknown.contains(&(log.len() as u64 - 1)), "{error:?}");
+    Ok(())
+}
