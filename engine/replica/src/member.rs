@@ -12,6 +12,8 @@
 //! failure:   any stage -> Failed -> Done
 //! ```
 
+mod gathering;
+mod group_hold;
 mod iterations;
 
 use crate::client_service::{Answer, BatchChecked, ClientService, Lane, Reply};
@@ -76,6 +78,7 @@ pub struct Member {
     /// Whether an iteration has just ended during shutdown, so that the stage may need to advance.
     is_iteration_over: bool,
     iterations: iterations::Iterations,
+    hold: group_hold::GroupHold,
 }
 
 /// Pops the next item from `queue`. An empty queue is first refilled by swapping buffers with
@@ -105,6 +108,7 @@ impl Member {
             tasks: VecDeque::new(),
             is_iteration_over: false,
             iterations: iterations::Iterations::default(),
+            hold: group_hold::GroupHold::default(),
         }
     }
 
@@ -374,11 +378,12 @@ impl Member {
         self.is_iteration_over = self.stage != Stage::Running;
     }
 
-    /// Notifies the client service of a commit, role change or read result that the replica
-    /// emitted.
+    /// Notifies the client service and the group hold of an append, commit, role change or read
+    /// result that the replica emitted.
     #[doc(hidden)]
     #[inline]
     pub fn on_emitted(&mut self, now: Now, emitted: &mut Emitted) {
+        self.track_for_hold(emitted);
         let (service, replica, responses) =
             (&mut self.service, &mut self.replica, &mut self.responses);
         match emitted {

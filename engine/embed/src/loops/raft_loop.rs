@@ -14,7 +14,8 @@
 //! These rules keep commit latency low:
 //!
 //! - Sends to followers are queued before the local write, so that all disks work in parallel.
-//! - A write group waits briefly for clients that are about to append again (`gathering.rs`).
+//! - A write group waits briefly for clients that are about to append again. The member decides
+//!   that, and the loop starts no log I/O meanwhile.
 //! - Each source of requests has a limit per iteration, so that a flood cannot starve votes or
 //!   Fetches.
 //! - Client requests are not read while too many bytes are unflushed, which provides backpressure.
@@ -28,7 +29,6 @@ mod deadlines;
 mod error;
 mod forwards;
 mod founding;
-mod gathering;
 mod gauges;
 mod history;
 mod lockout;
@@ -41,7 +41,6 @@ mod work;
 pub use crate::loops::wait::WaitKind;
 use cluster_refusals::ClusterRefusals;
 pub use error::LoopError;
-use gathering::Gathering;
 pub use open_cluster::OpenCluster;
 use processes::Processes;
 pub use quorate_observe::observer::Observer;
@@ -156,7 +155,6 @@ pub struct RaftLoop {
     peers: Peers,
     peer_events: Vec<PeerEvent>,
     log: Log,
-    gathering: Gathering,
     background: Background,
     stop: StopRequest,
     wait: WaitKind,
@@ -185,10 +183,12 @@ impl RaftLoop {
         history_writer: Option<HistoryWriter>,
         guard: Option<Arc<Guard>>,
     ) -> Self {
+        let mut member = Member::new(parts.replica, parts.client_service);
+        member.enable_group_hold();
         Self {
             ring: parts.ring,
             clock: parts.clock,
-            member: Member::new(parts.replica, parts.client_service),
+            member,
             raft_service: parts.raft_service,
             controllers: parts.controllers,
             clients: parts.clients,
@@ -200,7 +200,6 @@ impl RaftLoop {
             peers: parts.peers,
             peer_events: Vec::new(),
             log: parts.log,
-            gathering: Gathering::default(),
             background: parts.background,
             stop: parts.stop,
             wait: parts.wait,
@@ -263,8 +262,7 @@ impl RaftLoop {
         self.take_peer_events(now);
         self.forget_gone(now);
         self.member.service.set_room(self.unread.room());
-        // A Fetch that commits one group must not take the next one before `gather` has decided.
-        self.member.replica.hold_records(self.gathering.is_active());
+        self.member.begin_turn();
         self.serve_peers(now, &mut last.peers);
         self.sync_access_control(now);
         let now = self.serve_clients(now, &mut last.clients, taken);
@@ -277,24 +275,15 @@ impl RaftLoop {
         } else if self.stop.graceful.load(Ordering::Acquire) {
             self.member.stop(now);
         }
-        self.gather(now, taken);
+        if self.member.may_hold() {
+            self.carry_out(now, taken);
+        }
         let is_full = self.member.end_turn(now);
         self.carry_out(now, taken);
         if is_full {
             self.finish_full_iteration(now);
         }
         is_full
-    }
-
-    /// Decides whether a leader holds its new records for the appends that it expects.
-    fn gather(&mut self, now: Now, taken: &mut WorkBuffers) {
-        if self.member.replica.raft().role() != quorate_raft::Role::Leader {
-            return;
-        }
-        self.carry_out(now, taken);
-        let replica = &mut self.member.replica;
-        let high_watermark = replica.raft().high_watermark().unwrap_or_default();
-        replica.hold_records(self.gathering.update(now.instant, high_watermark));
     }
 
     #[inline(never)]
@@ -425,8 +414,7 @@ impl RaftLoop {
                 self.observer.on_log(&done);
                 if let Some(times) = done.times {
                     let nanos = times.flushed.0.saturating_sub(times.started.0);
-                    self.gathering.on_flushed(nanos);
-                    self.member.replica.on_flush_time(nanos);
+                    self.member.on_flush_time(nanos);
                 }
                 if let LogEvent::Flushed(flushed) = &done.event {
                     self.background.durable().on_flushed(flushed);
@@ -551,7 +539,7 @@ impl RaftLoop {
             return;
         }
         match &mut self.log {
-            _ if self.gathering.held_until().is_some() => {}
+            _ if self.member.held_until().is_some() => {}
             Log::Fused(driver) => driver.start_io(ring, worked),
             Log::Split {
                 commands, pending, ..

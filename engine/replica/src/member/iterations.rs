@@ -30,6 +30,7 @@ impl Member {
     #[doc(hidden)]
     #[inline]
     pub fn end_turn(&mut self, now: Now) -> bool {
+        self.update_hold(now.instant);
         let is_due = self.iterations.full_at <= now.instant
             || self.iterations.due_at.is_some_and(|at| at <= now.instant);
         self.iterations.was_short = !is_due && self.is_routine();
@@ -69,7 +70,8 @@ impl Member {
                 self.next_deadline()
             }
         };
-        self.iterations.due_at
+        // The end of a hold is not stored in `due_at`, because it needs no full iteration.
+        Instant::earliest([self.iterations.due_at, self.held_until()])
     }
 
     fn is_routine(&self) -> bool {

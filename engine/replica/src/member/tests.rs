@@ -2,6 +2,7 @@
 
 mod dropped_responses;
 mod final_errors;
+mod group_hold;
 mod key_filters;
 
 use super::*;
@@ -39,6 +40,8 @@ struct Harness {
     /// The error codes of the Produce responses sent so far.
     results: Vec<ErrorCode>,
     stored_holders: Vec<u64>,
+    /// The number of responses that have carried records to a follower.
+    replicated: usize,
 }
 
 fn endpoint() -> Endpoint {
@@ -119,6 +122,7 @@ impl Harness {
             is_log_closed: false,
             results: Vec::new(),
             stored_holders: Vec::new(),
+            replicated: 0,
         };
         while harness.member.replica.raft().role() != Role::Leader {
             harness.pass(100);
@@ -134,7 +138,16 @@ impl Harness {
     }
 
     fn turn(&mut self) {
-        self.member.finish_turn(self.now);
+        if self.member.may_hold() {
+            self.drain();
+            self.member.end_turn(self.now);
+        } else {
+            self.member.finish_turn(self.now);
+        }
+        self.drain();
+    }
+
+    fn drain(&mut self) {
         while let Some(work) = self.member.next_work(self.now) {
             self.carry_out(work);
         }
@@ -172,6 +185,7 @@ impl Harness {
                 let partition = &response.responses[0].partition_responses[0];
                 self.results.push(partition.error_code);
             }
+            Work::Respond(_, _, records) => self.replicated += usize::from(!records.is_empty()),
             Work::Send(..) | Work::Committed(_) | Work::Became(..) => {}
             other => panic!("{other:?}"),
         }

@@ -58,7 +58,7 @@ impl RaftLoop {
         Instant::earliest([
             of_member,
             // The log writer does not run during a hold.
-            self.gathering.held_until().or(of_log),
+            of_log.filter(|_| self.member.held_until().is_none()),
             self.peers.next_deadline(),
             self.controllers.next_deadline(),
             of_clients,

@@ -147,7 +147,7 @@ impl RaftLoop {
     fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
         if let Some(state) = self.state.as_mut().filter(|_| Agent::serves(request)) {
             if matches!(request, ApiRequest::Propose(_)) {
-                self.gathering.on_forwarded();
+                self.member.on_forwarded_proposal();
             }
             let (replica, has_room) = (&mut self.member.replica, self.unread.room().plenty > 0);
             return state

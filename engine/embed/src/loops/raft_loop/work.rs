@@ -1,9 +1,9 @@
 //! Executes the member's output: sends, responses, log commands and background jobs. Items on the
 //! commit path are large, so they are processed in place.
 
-use super::{Gathering, RaftLoop};
+use super::RaftLoop;
 use crate::loops::repair::RepairTask;
-use quorate_raft::{Gap, Offset, Role};
+use quorate_raft::{Gap, Offset};
 use quorate_replica::client_service::{Answer, Lane, Reply};
 use quorate_replica::{Emitted, Now, Work};
 use quorate_storage::LogCommand;
@@ -92,7 +92,6 @@ impl RaftLoop {
             | Work::Log(_)
             | Work::Committed(_) => unreachable!("each commit has these"),
             Work::Became(role, epoch, leader_id, reason) => {
-                self.gathering = Gathering::default();
                 self.observer.on_became(now, role, leader_id, reason);
                 let leader = leader_id.map_or_else(|| "none".to_owned(), |id| id.to_string());
                 tracing::info!(?role, %epoch, leader, reason, "state changed");
@@ -134,10 +133,6 @@ impl RaftLoop {
             LogCommand::Append(batch) => {
                 let role = self.member.replica.raft().role();
                 self.observer.on_append(role, batch);
-                if role == Role::Leader {
-                    self.gathering
-                        .on_append(batch.end_offset, batch.bytes.len());
-                }
                 self.background.on_append(batch.bytes.len());
             }
             LogCommand::Truncate { end_offset, .. } => {

@@ -166,6 +166,12 @@ impl Gathering {
         self.held_until.is_some()
     }
 
+    /// Postpones the end of the current hold, which is a deliberate bug.
+    #[cfg(feature = "mutants")]
+    pub(super) fn prolong(&mut self, now: Instant) {
+        self.held_until = Some(now.plus_ms(100));
+    }
+
     /// Ends the forecast if it has come true, has expired, or is overtaken by the next commit.
     fn check_forecast(&mut self, now: Instant, has_commit: bool) {
         let appended = std::mem::take(&mut self.appended);

@@ -1,0 +1,121 @@
+//! Tests which drivers see a hold, and what ends it.
+
+use super::*;
+use quorate_raft::{DiskTrouble, FetchRequest, RequestToken};
+
+const FLUSH_MS: u64 = 8;
+/// A number of commits after which the leader trusts its forecasts.
+const COMMITS: u64 = 40;
+
+impl Harness {
+    /// Sends a Fetch of voter 2, which acknowledges the whole log and waits for more records.
+    fn acknowledge(&mut self, token: u64) {
+        let epoch = self.member.replica.raft().epoch();
+        let fetch = Request::Fetch(FetchRequest {
+            replica: introduction(2).replica,
+            current_leader_epoch: epoch,
+            fetch_offset: self.appended,
+            last_fetched_epoch: epoch,
+            max_wait_ms: 500,
+            max_bytes: 1 << 20,
+            high_watermark: Some(self.appended),
+            wants_lag: false,
+            session: None,
+            trouble: DiskTrouble::default(),
+            cleanup: None,
+            connection: 0,
+        });
+        let replica = &mut self.member.replica;
+        replica.on_stamped_request(
+            self.now,
+            RequestToken(token),
+            Some(&introduction(2)),
+            None,
+            &fetch,
+        );
+        self.turn();
+    }
+}
+
+/// Returns a leader whose two clients have appended again after every commit. Since the last
+/// commit, only one of them has.
+fn leader_that_expects_a_client(enables_hold: bool) -> Harness {
+    let mut harness = Harness::leader(3);
+    if enables_hold {
+        harness.member.enable_group_hold();
+    }
+    harness
+        .member
+        .replica
+        .on_introduced(harness.now, 2, &introduction(2));
+    let version = harness.member.replica.raft().holders_version();
+    harness.member.replica.on_holders_stored(version);
+    harness.acknowledge(0);
+    for commit in 1..=COMMITS {
+        harness.produce();
+        harness.produce();
+        harness.pass(FLUSH_MS);
+        harness.member.on_flush_time(FLUSH_MS * 1_000_000);
+        harness.flush();
+        harness.acknowledge(commit);
+    }
+    assert_eq!(harness.results, [ErrorCode::NONE; 2 * COMMITS as usize]);
+    harness.replicated = 0;
+    harness.produce();
+    harness
+}
+
+fn holding_leader() -> Harness {
+    let harness = leader_that_expects_a_client(true);
+    assert!(harness.member.held_until().is_some());
+    assert_eq!(harness.replicated, 0);
+    harness
+}
+
+#[track_caller]
+fn assert_not_held(harness: &Harness) {
+    assert_eq!(harness.member.held_until(), None);
+    assert_eq!(harness.replicated, 1);
+}
+
+#[test]
+fn a_driver_of_the_released_api_sees_no_hold() {
+    let harness = leader_that_expects_a_client(false);
+    assert_not_held(&harness);
+    assert!(harness.appended > harness.flushed);
+}
+
+#[test]
+fn the_expected_append_ends_a_hold() {
+    let mut harness = holding_leader();
+    harness.produce();
+    assert_not_held(&harness);
+}
+
+#[test]
+fn the_driver_is_woken_to_end_a_hold_after_three_quarters_of_a_flush() {
+    let mut harness = holding_leader();
+    let hold_ms = FLUSH_MS * 3 / 4;
+    let deadline = harness.now.instant.plus_ms(hold_ms);
+    assert!(harness.member.plan_turn().is_some_and(|at| at <= deadline));
+    harness.pass(hold_ms - 1);
+    assert_eq!(harness.replicated, 0);
+    harness.pass(1);
+    assert_not_held(&harness);
+}
+
+#[test]
+fn a_forwarded_proposal_ends_a_hold() {
+    let mut harness = holding_leader();
+    harness.member.on_forwarded_proposal();
+    harness.turn();
+    assert_not_held(&harness);
+}
+
+#[test]
+fn a_leader_that_resigns_ends_its_hold() {
+    let mut harness = holding_leader();
+    harness.member.stop_at_once(harness.now);
+    harness.turn();
+    assert_eq!(harness.member.held_until(), None);
+}
