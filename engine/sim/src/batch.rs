@@ -1,6 +1,6 @@
 //! Runs a range of seeds in parallel and reports progress.
 
-use quorate_sim::{Outcome, S, Scenario, Stats, run};
+use quorate_sim::{HoldStats, Holding, Outcome, S, Scenario, Stats, run_holding};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::thread;
@@ -29,10 +29,11 @@ impl Batch {
         &self,
         made: impl Fn(u64) -> Scenario + Sync,
         mut report: impl FnMut(String),
-    ) -> (Stats, Vec<Outcome>) {
+    ) -> (Stats, HoldStats, Vec<Outcome>) {
         let next = AtomicU64::new(0);
         let (outcomes, received) = mpsc::channel();
         let mut totals = Stats::default();
+        let mut all_holds = HoldStats::default();
         let mut failures = Vec::new();
         let (began, mut reported_at) = (Instant::now(), Instant::now());
         thread::scope(|scope| {
@@ -41,7 +42,8 @@ impl Batch {
                 scope.spawn(|| self.work(&next, &made, outcomes));
             }
             drop(outcomes);
-            for outcome in received {
+            for (outcome, holds) in received {
+                all_holds += holds;
                 totals += outcome.stats;
                 if let Some(violation) = &outcome.violation {
                     report(format!("seed {} failed: {violation}", outcome.seed));
@@ -58,21 +60,21 @@ impl Batch {
         });
         report(self.progress(&totals, failures.len(), began.elapsed()));
         failures.sort_by_key(|outcome| outcome.seed);
-        (totals, failures)
+        (totals, all_holds, failures)
     }
 
     fn work(
         &self,
         next: &AtomicU64,
         made: &impl Fn(u64) -> Scenario,
-        outcomes: mpsc::Sender<Outcome>,
+        outcomes: mpsc::Sender<(Outcome, HoldStats)>,
     ) {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
             if index >= self.count {
                 return;
             }
-            let outcome = run(made(self.first + index), false);
+            let outcome = run_holding(made(self.first + index), Holding::On, false);
             if outcomes.send(outcome).is_err() {
                 return;
             }

@@ -61,8 +61,10 @@ impl World {
         );
         self.trace.say(self.now, Who::World, text);
         self.end_copy();
+        let meets_hold = leader.is_some_and(|leader| self.is_holding(leader));
         if self.carry_out_fault(planned.fault, any, leader.unwrap_or(any), rng) {
             self.stats.faults += 1;
+            self.holds.faults += u64::from(meets_hold);
         } else if self.now < planned.at + 2 * WAITING_INTERVAL {
             let text = format_args!("fault {} has to wait", planned.number);
             self.trace.say(self.now, Who::World, text);

@@ -23,6 +23,7 @@ mod bootstrap;
 pub mod checkers;
 mod clients;
 mod faults;
+mod holds;
 mod machines;
 mod mutant;
 mod rng;
@@ -36,8 +37,12 @@ mod world;
 
 pub use clients::workload::{Batches, Produced};
 pub use faults::plan::{Fault, Planned, plan_of};
+#[doc(hidden)]
+pub use holds::{HoldStats, Holding};
 pub use mutant::Mutant;
 pub use rng::Rng;
+#[doc(hidden)]
+pub use run::run_holding;
 pub use run::{Outcome, run, simulate};
 pub use scenario::{
     COMMITS_PER_S_MIN, Cut, Delays, FULL_LOAD, FirstCommand, LEADER_CHANGES_MIN, Scenario,

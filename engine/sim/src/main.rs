@@ -14,7 +14,7 @@ mod real;
 use batch::Batch;
 use clap::Parser;
 use quorate_sim::checkers::Violation;
-use quorate_sim::{Cut, FULL_LOAD, Outcome, S, Scenario, run, shrink};
+use quorate_sim::{Cut, FULL_LOAD, Holding, Outcome, S, Scenario, run_holding, shrink};
 use std::num::NonZero;
 use std::process::ExitCode;
 use std::thread::available_parallelism;
@@ -129,14 +129,16 @@ fn main() -> ExitCode {
         keep_going: args.keep_going,
     };
     let mut mutant = None;
+    let mut holding = Holding::On;
     if let Some(part) = &args.mutants {
         let part = part.as_deref().unwrap_or_default();
         let named = mutants::named(part);
-        mutant = named.first().copied();
-        if mutant.is_none() {
+        let Some(bug) = named.first() else {
             eprintln!("error: --mutants: no bug has {part:?} in its name");
             return ExitCode::FAILURE;
-        }
+        };
+        mutant = bug.mutant;
+        holding = bug.holding;
         if args.seed.is_none() {
             return mutants::show(&batch, &named);
         }
@@ -156,7 +158,7 @@ fn main() -> ExitCode {
         },
     };
     match args.seed {
-        Some(seed) => one(made(seed).cut_to(&cut), args.trace),
+        Some(seed) => one(made(seed).cut_to(&cut), holding, args.trace),
         None => many(&batch, &cut, made),
     }
 }
@@ -178,11 +180,11 @@ fn on_processes(arguments: &real::Arguments) -> ExitCode {
     }
 }
 
-fn one(scenario: Scenario, tell: bool) -> ExitCode {
+fn one(scenario: Scenario, holding: Holding, tell: bool) -> ExitCode {
     let seed = scenario.seed;
-    let outcome = run(scenario, tell);
+    let (outcome, holds) = run_holding(scenario, holding, tell);
     let Some(violation) = &outcome.violation else {
-        println!("no failure in {}", outcome.stats);
+        println!("no failure in {}, {holds}", outcome.stats);
         return ExitCode::SUCCESS;
     };
     println!("seed {seed} failed: {violation}");
@@ -191,9 +193,9 @@ fn one(scenario: Scenario, tell: bool) -> ExitCode {
 
 fn many(batch: &Batch, cut: &Cut, made: impl Fn(u64) -> Scenario + Sync) -> ExitCode {
     let cut_down = |seed| made(seed).cut_to(cut);
-    let (totals, failures) = batch.run(cut_down, |line| println!("{line}"));
+    let (totals, holds, failures) = batch.run(cut_down, |line| println!("{line}"));
     if failures.is_empty() {
-        println!("no failure in {totals}");
+        println!("no failure in {totals}, {holds}");
     }
     for outcome in &failures {
         report(outcome, cut, &made(outcome.seed));

@@ -3,6 +3,7 @@
 use crate::checkers::Violation;
 use crate::clients::program::Program;
 use crate::clients::two_versions::TwoVersions;
+use crate::holds::{HoldStats, Holding};
 use crate::machines::{Latest, command};
 use crate::scenario::Scenario;
 use crate::stats::Stats;
@@ -35,26 +36,36 @@ pub struct Outcome {
 /// A panic in the code under test is reported as a violation.
 #[must_use]
 pub fn run(scenario: Scenario, tell: bool) -> Outcome {
-    let mut outcome = run_once(scenario.clone(), None, tell);
+    // The seeds that detect the mutants were chosen without the hold.
+    let holding = if scenario.mutant.is_some() {
+        Holding::Off
+    } else {
+        Holding::On
+    };
+    run_holding(scenario, holding, tell).0
+}
+
+/// Works like [`run`] with the given kind of group hold, and also returns the hold's counters.
+#[doc(hidden)]
+#[must_use]
+pub fn run_holding(scenario: Scenario, holding: Holding, tell: bool) -> (Outcome, HoldStats) {
+    let (mut outcome, mut holds) = run_once(scenario.clone(), holding, None, tell);
     if outcome.violation.is_some() || scenario.mutant.is_some() || scenario.faults.is_empty() {
-        return outcome;
+        return (outcome, holds);
     }
     let subject: Box<dyn Subject> = match scenario.seed % 3 {
         0 => Box::new(Typed::new(Rc::new(Latest::default), Rc::new(command))),
         _ => Box::new(TwoVersions::new()),
     };
-    let Outcome {
-        violation,
-        stats,
-        trace_hash,
-        ..
-    } = run_with_state(scenario, subject, tell);
-    outcome.stats += Stats { seeds: 0, ..stats };
-    Outcome {
-        violation,
-        trace_hash: outcome.trace_hash ^ trace_hash,
-        ..outcome
-    }
+    let (second, more_holds) = run_with_state(scenario, holding, subject, tell);
+    outcome.stats += Stats {
+        seeds: 0,
+        ..second.stats
+    };
+    outcome.violation = second.violation;
+    outcome.trace_hash ^= second.trace_hash;
+    holds += more_holds;
+    (outcome, holds)
 }
 
 /// Tests a state machine on one simulated quorum per seed.
@@ -79,7 +90,8 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     let (new, command) = (Rc::new(new), Rc::new(command));
     for seed in seeds {
         let subject = Box::new(Typed::new(new.clone(), command.clone()));
-        if let Some(violation) = run_with_state(Scenario::of(seed), subject, false).violation {
+        let (outcome, _) = run_with_state(Scenario::of(seed), Holding::On, subject, false);
+        if let Some(violation) = outcome.violation {
             panic!(
                 "seed {seed} failed: {violation}. The seeds {seed}..{} repeat it",
                 seed + 1
@@ -88,7 +100,12 @@ pub fn simulate<S: StateMachine<Output: PartialEq + Debug>>(
     }
 }
 
-fn run_with_state(scenario: Scenario, subject: Box<dyn Subject>, tell: bool) -> Outcome {
+fn run_with_state(
+    scenario: Scenario,
+    holding: Holding,
+    subject: Box<dyn Subject>,
+    tell: bool,
+) -> (Outcome, HoldStats) {
     // An embedded leader moves the voter set into the log automatically, which a voter that lists
     // only itself could not follow.
     run_once(
@@ -97,14 +114,20 @@ fn run_with_state(scenario: Scenario, subject: Box<dyn Subject>, tell: bool) -> 
             is_embedded: true,
             ..scenario
         },
+        holding,
         Some(Program::new(subject)),
         tell,
     )
 }
 
-fn run_once(scenario: Scenario, program: Option<Program>, tell: bool) -> Outcome {
+fn run_once(
+    scenario: Scenario,
+    holding: Holding,
+    program: Option<Program>,
+    tell: bool,
+) -> (Outcome, HoldStats) {
     let seed = scenario.seed;
-    let mut world = World::new(scenario, program, tell);
+    let mut world = World::new(scenario, holding, program, tell);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match result {
         Ok(result) => result.err(),
@@ -115,10 +138,11 @@ fn run_once(scenario: Scenario, program: Option<Program>, tell: bool) -> Outcome
             .trace
             .say(world.now, Who::World, format_args!("{violation}"));
     }
-    Outcome {
+    let outcome = Outcome {
         seed,
         violation,
         stats: world.stats,
         trace_hash: world.trace.hash(),
-    }
+    };
+    (outcome, world.holds)
 }

@@ -15,12 +15,14 @@
 //! - `lifecycle.rs`: starts, crashes and disk replacement
 //! - `messages.rs`: messages between nodes
 //! - `disk_io.rs`: disk I/O
+//! - `group_hold.rs`: the leader's hold of a write group
 //! - `phases.rs`: the phases of a run and the final checks
 //! - `clients.rs` and `faults.rs`: the workload and fault injection
 
 pub(crate) mod clocks;
 pub(crate) mod disk;
 pub(crate) mod disk_io;
+pub(crate) mod group_hold;
 pub(crate) mod iteration;
 pub(crate) mod lifecycle;
 pub(crate) mod messages;
@@ -44,6 +46,7 @@ use crate::clients::key_clients::KeyClients;
 use crate::clients::program::Program;
 use crate::clients::workload::{Batches, Client, Idempotent, Pass, Reader};
 use crate::faults::plan::{Phase, Planned};
+use crate::holds::{HoldStats, Holding};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::scenario::{FirstCommand, Scenario};
@@ -206,6 +209,8 @@ pub(crate) struct World {
     pub(crate) voters: VoterSets,
     pub(crate) phase: Phase,
     pub(crate) stats: Stats,
+    pub(crate) holding: Holding,
+    pub(crate) holds: HoldStats,
     pub(crate) trace: Trace,
 }
 
@@ -221,7 +226,12 @@ const BUSY_PER_MILLE: u64 = 250;
 pub(crate) const NEVER: Nanos = Nanos::MAX;
 
 impl World {
-    pub(crate) fn new(scenario: Scenario, program: Option<Program>, tell: bool) -> Self {
+    pub(crate) fn new(
+        scenario: Scenario,
+        holding: Holding,
+        program: Option<Program>,
+        tell: bool,
+    ) -> Self {
         let mut rng = Rng::new(scenario.seed ^ 0x5176_0000);
         let mut nodes: Vec<Node> = (0..scenario.nodes())
             .map(|index| new_node(index, &scenario, &mut rng))
@@ -277,6 +287,8 @@ impl World {
                 seeds: 1,
                 ..Stats::default()
             },
+            holding,
+            holds: HoldStats::default(),
             trace: Trace::new(tell),
             scenario,
             rng,

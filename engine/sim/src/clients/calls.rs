@@ -20,6 +20,7 @@ use quorate_replica::client_service::{Forward, Lane, Reply};
 use quorate_replica::member::Stage;
 use quorate_state::driver::{Agent, Limits, Report};
 use quorate_state::{Error, Pending};
+use quorate_wire::ApiRequest;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -237,6 +238,9 @@ impl World {
         let Some(Embedded { agent, senders, .. }) = &mut running.embedded else {
             return;
         };
+        if matches!(input, AgentInput::Request(_, ApiRequest::Propose(_))) {
+            running.member.on_forwarded_proposal();
+        }
         let (now, replica) = (
             self.nodes[node].clocks(self.now),
             &mut running.member.replica,

@@ -63,8 +63,11 @@ impl World {
         delay
     }
 
-    /// Starts all I/O that the log writer has ready.
+    /// Starts all I/O that the log writer has ready, unless the member holds its group.
     pub(crate) fn start_io(&mut self, node: usize, running: &mut Running) {
+        if running.member.held_until().is_some() {
+            return self.start_background(node, running);
+        }
         self.wait_for_room(running);
         // The seeds that detect the mutants were chosen with zero-filling always on.
         if self.scenario.mutant.is_none() {
@@ -82,6 +85,7 @@ impl World {
                     let is_full = io.data.len() >= self.scenario.group_bytes_max;
                     running.group = Some(Box::new(GroupInFlight {
                         io,
+                        started_at: self.now,
                         mark_first: self.rng.chance(500),
                         is_written: false,
                     }));

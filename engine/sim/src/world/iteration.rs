@@ -50,6 +50,8 @@ impl World {
         let now = self.nodes[node].clocks(self.now);
         self.check_lease(node, running)?;
         running.member.service.set_room(self.some_room());
+        let held_until = running.member.held_until();
+        running.member.begin_turn();
         while let Some(input) = running.inbox.pop_front() {
             let moves_records = matches!(
                 input,
@@ -77,10 +79,12 @@ impl World {
         if self.scenario.mutant.is_some() {
             running.member.replica.needs_full_turn();
         }
-        let is_full = running.member.end_turn(now);
-        while let Some(work) = running.member.next_work(now) {
-            self.carry_out(node, running, work)?;
+        if running.member.may_hold() {
+            self.carry_out_all(node, running)?;
         }
+        let is_full = running.member.end_turn(now);
+        self.carry_out_all(node, running)?;
+        self.observe_hold(node, running, held_until);
         if is_full && let Some(write) = running.member.replica.next_history_write(now) {
             running
                 .background
@@ -146,8 +150,9 @@ impl World {
         let member = quorate_raft::Instant::earliest([running.member.plan_turn(), agent]);
         // An expired deadline was just handled, so do not wake again at the same instant.
         let member = member.map(|at| self.nodes[node].time_of(at).max(self.now + 1));
-        // A disk that failed is not tried again.
-        let room = running.full_disk_retry_at.filter(|_| running.goes_on());
+        // A disk that failed is not tried again, and the log writer does not run during a hold.
+        let may_write = running.goes_on() && running.member.held_until().is_none();
+        let room = running.full_disk_retry_at.filter(|_| may_write);
         [member, room].into_iter().flatten().min()
     }
 
@@ -210,6 +215,9 @@ impl World {
             }
             Input::GroupDone { group, result } => {
                 let outcome = running.writer.on_group_done(group.io, result);
+                if let Ok(Some(LogEvent::Flushed(_))) = outcome {
+                    running.member.on_flush_time(self.now - group.started_at);
+                }
                 if outcome.is_ok() {
                     self.begin_flush(node, running);
                 }
@@ -331,6 +339,14 @@ impl World {
                 running.member.fail(now);
             }
         }
+    }
+
+    fn carry_out_all(&mut self, node: usize, running: &mut Running) -> Result<(), Violation> {
+        let now = self.nodes[node].clocks(self.now);
+        while let Some(work) = running.member.next_work(now) {
+            self.carry_out(node, running, work)?;
+        }
+        Ok(())
     }
 
     fn carry_out(

@@ -66,6 +66,7 @@ impl World {
                     epoch.0 as u64,
                 );
                 self.stats.starts += 1;
+                self.configure_hold(node);
                 self.embed(node);
                 if node < self.scenario.voters || self.voters.are_logged {
                     self.break_leases();

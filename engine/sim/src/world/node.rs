@@ -159,6 +159,7 @@ pub(crate) struct Running {
 /// A write group whose I/O is in progress.
 pub(crate) struct GroupInFlight {
     pub(crate) io: GroupIo<SimDisk>,
+    pub(crate) started_at: Nanos,
     pub(crate) mark_first: bool,
     /// Whether both the data and the mark have been written.
     pub(crate) is_written: bool,
@@ -168,6 +169,7 @@ impl From<GroupIo<SimDisk>> for GroupInFlight {
     fn from(io: GroupIo<SimDisk>) -> Self {
         Self {
             io,
+            started_at: 0,
             mark_first: false,
             is_written: false,
         }

@@ -6,8 +6,8 @@ mod users;
 
 use quorate_sim::checkers::Violation;
 use quorate_sim::{
-    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, LEADER_CHANGES_MIN, Mutant, S, Scenario, Stats,
-    run, shrink,
+    COMMITS_PER_S_MIN, Cut, Fault, FirstCommand, HoldStats, Holding, LEADER_CHANGES_MIN, Mutant, S,
+    Scenario, Stats, run, run_holding, shrink,
 };
 
 /// The minimum number of seeds, kept small to bound the test time. To run more, use
@@ -20,11 +20,12 @@ const SEEDS_MAX: u64 = 80;
 #[test]
 fn seeds_do_enough_and_break_no_promise() {
     let mut totals = Stats::default();
+    let mut all_holds = HoldStats::default();
     for seed in 0..SEEDS_MAX {
         if seed >= SEEDS && unreached(&totals).is_empty() {
             break;
         }
-        let outcome = run(Scenario::of(seed), false);
+        let (outcome, holds) = run_holding(Scenario::of(seed), Holding::On, false);
         if let Some(violation) = outcome.violation {
             panic!("cargo run --release -p quorate-sim -- --seed {seed} --trace: {violation}");
         }
@@ -46,8 +47,14 @@ fn seeds_do_enough_and_break_no_promise() {
             "seed {seed}: {stats}"
         );
         totals += stats;
+        all_holds += holds;
     }
-    println!("{totals}");
+    println!("{totals}, {all_holds}");
+    assert!(
+        (1..all_holds.begun).contains(&all_holds.expired),
+        "{all_holds}"
+    );
+    assert!(all_holds.faults > 0, "{all_holds}");
     assert_eq!(unreached(&totals), [""; 0], "{totals}");
 }
 
@@ -267,6 +274,15 @@ fn very_slow_votes_stall_only_voters_that_do_not_allow_for_them() {
 }
 
 #[test]
+fn a_hold_that_never_ends_is_found_because_commits_stop() {
+    let violation = |seed, holding| run_holding(Scenario::of(seed), holding, false).0.violation;
+    let found = (0..50).find_map(|seed| Some((seed, violation(seed, Holding::NeverEnds)?)));
+    let (seed, found) = found.expect("the mutant was not found");
+    assert!(found.is_liveness(), "seed {seed}: {found}");
+    assert_eq!(violation(seed, Holding::On), None, "seed {seed}");
+}
+
+#[test]
 fn rare_mistakes_are_found() {
     for mutant in RARE {
         assert_found(mutant, 3_000);
@@ -286,7 +302,8 @@ fn assert_found(mutant: Mutant, seeds: u64) {
     println!("{mutant:?}: seed {}", found.unwrap_or_default());
 }
 
-/// Runs seeds in which a fault precedes the first commit or corrupts a node without peers.
+/// Runs seeds in which a fault precedes the first commit or corrupts a node without peers. They
+/// were chosen without the group hold, which changes the course of a run.
 #[test]
 fn operator_follows_the_manual_in_rare_cases() {
     for seed in [
@@ -296,7 +313,7 @@ fn operator_follows_the_manual_in_rare_cases() {
         400_007_478,
         400_009_341,
     ] {
-        let violation = run(Scenario::of(seed), false).violation;
-        assert!(violation.is_none(), "seed {seed}: {violation:?}");
+        let (outcome, _) = run_holding(Scenario::of(seed), Holding::Off, false);
+        assert_eq!(outcome.violation, None, "seed {seed}");
     }
 }
