@@ -10,6 +10,7 @@
 //! chooses between the two. `existing`, `limits` and `interruption` protect the data of a quorum
 //! that the user runs.
 
+pub(crate) mod appender;
 pub(crate) mod bandwidth;
 mod existing;
 mod interruption;

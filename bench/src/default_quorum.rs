@@ -7,10 +7,11 @@ use crate::latency::Latencies;
 use crate::processes::Processes;
 use crate::quorum::{Setup, TOPIC};
 use crate::site::Site;
-use quorate_testbed::own_quorate;
+use quorate_testbed::{Network, own_quorate};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 /// The client address of each voter. Its peers use the next port.
 pub(crate) struct Addresses(pub(crate) [SocketAddr; 3]);
@@ -76,6 +77,8 @@ impl Addresses {
 /// A quorum on this machine, whose processes and data are removed on drop.
 pub(crate) struct DefaultQuorum {
     pub(crate) addresses: Addresses,
+    /// The addresses that the voters advertise to clients, which may be those of relays.
+    pub(crate) servers: Vec<String>,
     pub(crate) processes: Processes,
     pub(crate) data_dirs: [PathBuf; 3],
     program: PathBuf,
@@ -84,6 +87,11 @@ pub(crate) struct DefaultQuorum {
 impl DefaultQuorum {
     /// Starts the voters with the program, directories and settings of `setup`.
     pub(crate) fn start(setup: &Setup<'_>) -> Outcome<Self> {
+        Self::start_with_client_delay(setup, Duration::ZERO)
+    }
+
+    /// Works like [`Self::start`], with a one-way `delay` between the clients and each voter.
+    pub(crate) fn start_with_client_delay(setup: &Setup<'_>, delay: Duration) -> Outcome<Self> {
         let program = setup
             .program
             .map_or_else(own_quorate, |program| Ok(program.to_owned()))?;
@@ -99,6 +107,7 @@ impl DefaultQuorum {
             site.dir(index, processes.directory())
                 .join(format!("voter-{index}"))
         });
+        let mut servers = addresses.servers();
         for (index, dir) in data_dirs.iter().enumerate() {
             let mut command = Command::new(&program);
             // Variables such as QUORATE_CONFIG would replace the defaults.
@@ -106,6 +115,12 @@ impl DefaultQuorum {
                 .env_clear()
                 .args(addresses.start_arguments(index, setup.settings));
             command.arg("--dir").arg(dir);
+            if !delay.is_zero() {
+                let port = Network::delayed_port(addresses.0[index].port(), delay)?;
+                let relay = format!("127.0.0.1:{port}");
+                command.arg(format!("--set=advertised.listeners=CLIENT://{relay}"));
+                servers[index] = relay;
+            }
             processes.start(command)?;
         }
         if let Err(error) = addresses.run(&Plan::one_client(0.5)) {
@@ -113,6 +128,7 @@ impl DefaultQuorum {
         }
         Ok(Self {
             addresses,
+            servers,
             processes,
             data_dirs,
             program,

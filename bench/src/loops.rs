@@ -4,14 +4,11 @@
 use crate::commit::Plan;
 use crate::default_quorum::DefaultQuorum;
 use crate::key_calls::Outcome;
-use crate::meter::number_after;
+use crate::meter::threads_of;
 use crate::output;
 use crate::quorum::{QuorumArguments, Setup};
 use crate::sweep::parse_seconds;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::fs;
-use std::path::PathBuf;
 use std::time::Duration;
 
 const LAYOUTS: [(&str, &[&str]); 3] = [
@@ -50,9 +47,6 @@ struct Row {
     /// The time of all other threads together, including the kernel's workers of io_uring.
     others_us: f64,
 }
-
-/// The name and the CPU time in microseconds of each thread, by its directory in `/proc`.
-type Threads = BTreeMap<PathBuf, (String, f64)>;
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
@@ -94,22 +88,6 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         }
     }
     output::finish(arguments.json, &rows)
-}
-
-fn threads_of(process: u32) -> Threads {
-    let read = |thread: PathBuf| {
-        let name = fs::read_to_string(thread.join("comm"))
-            .ok()?
-            .trim_end()
-            .to_owned();
-        let nanos = number_after(&fs::read_to_string(thread.join("schedstat")).ok()?, "").ok()?;
-        Some((thread, (name, nanos / 1e3)))
-    };
-    let entries = fs::read_dir(format!("/proc/{process}/task"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    entries.filter_map(|entry| read(entry.path())).collect()
 }
 
 impl Row {

@@ -2,6 +2,7 @@
 
 use quorate_engine::start::flush_probe::device_of;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::ops::{AddAssign, Mul, Sub};
 use std::path::{Path, PathBuf};
@@ -113,6 +114,26 @@ pub(crate) fn cpu_s(process: &str) -> io::Result<f64> {
     let ticks = fields.split_whitespace().skip(11).take(2);
     let ticks: f64 = ticks.flat_map(str::parse::<f64>).sum();
     Ok(ticks / rustix::param::clock_ticks_per_second() as f64)
+}
+
+/// The name and the CPU time in microseconds of each thread, by its directory in `/proc`.
+pub(crate) type Threads = BTreeMap<PathBuf, (String, f64)>;
+
+/// Reads the name and CPU time of each running thread of `process`.
+pub(crate) fn threads_of(process: u32) -> Threads {
+    let read = |thread: PathBuf| {
+        let name = fs::read_to_string(thread.join("comm"))
+            .ok()?
+            .trim_end()
+            .to_owned();
+        let nanos = number_after(&fs::read_to_string(thread.join("schedstat")).ok()?, "").ok()?;
+        Some((thread, (name, nanos / 1e3)))
+    };
+    let entries = fs::read_dir(format!("/proc/{process}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    entries.filter_map(|entry| read(entry.path())).collect()
 }
 
 impl Sub for Usage {

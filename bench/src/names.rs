@@ -5,6 +5,8 @@
 pub(crate) const FLOOR: &str = "floor: no protocol";
 pub(crate) const QUORATE: &str = "Quorate";
 pub(crate) const BASELINE: &str = "Quorate, baseline";
+pub(crate) const QUORATE_REQUESTS: &str = "Quorate, single requests";
+pub(crate) const BASELINE_REQUESTS: &str = "Quorate, baseline, single requests";
 pub(crate) const AERON: &str = "Aeron Cluster";
 pub(crate) const NATS: &str = "NATS JetStream";
 pub(crate) const KAFKA: &str = "Kafka with fsync";

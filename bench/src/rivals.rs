@@ -8,6 +8,7 @@ mod aeron;
 mod delivery;
 mod fsync;
 mod java;
+mod loads;
 mod systems;
 mod tools;
 mod zookeeper;
@@ -15,18 +16,15 @@ mod zookeeper;
 use crate::key_calls::Outcome;
 use crate::latency::HistogramLog;
 use crate::site::Site;
-use crate::sweep::summary::Summary;
+use crate::sweep::summary::{Load, Summary};
 use crate::sweep::{Method, Subject, Sweep};
+use crate::volumes::disks::Choice;
 use crate::{output, table};
 use std::path::PathBuf;
 use systems::{Running, Sources, System};
 
-/// The commits in flight of the closed loops. Those with 16 connections come last,
-/// because Aeron keeps polling closed sessions for some seconds.
-const ON_ONE_CONNECTION: [usize; 3] = [1024, 64, 1];
-const ON_16_CONNECTIONS: [usize; 2] = [64, 1024];
-
 #[derive(clap::Args)]
+#[command(mut_group("Choice", |group| group.requires("on_volumes")))]
 pub(crate) struct Arguments {
     /// Systems to start
     #[arg(long, value_delimiter = ',', default_value = "floor,quorate,aeron")]
@@ -36,6 +34,10 @@ pub(crate) struct Arguments {
     measure: Measure,
     #[command(flatten)]
     method: Method,
+    /// Measure only these loads: commits in flight (1024), the same on several connections (64x16),
+    /// or an offered rate (5000/s)
+    #[arg(long, value_delimiter = ',', value_parser = loads::parse, conflicts_with = "rates")]
+    loads: Option<Vec<Load>>,
     /// Number of connections under an offered load
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=16))]
     connections: u8,
@@ -50,6 +52,12 @@ pub(crate) struct Arguments {
     histograms: Option<PathBuf>,
     #[command(flatten)]
     sources: Sources,
+    /// Give each node a volume of its own. Modelled volumes keep up to 6 GiB each in memory, so
+    /// shorten the run with --loads or --seconds
+    #[arg(long)]
+    on_volumes: bool,
+    #[command(flatten)]
+    volumes: Choice,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -67,7 +75,26 @@ enum Measure {
     Fsync,
 }
 
+impl Arguments {
+    /// Rejects flags that a measurement or a system would ignore.
+    fn check(&self) -> Result<(), &'static str> {
+        let has_relay = |system: &System| matches!(system, System::Quorate | System::Baseline);
+        let is_delayed = self.sources.client_round_trip_us > 0;
+        if is_delayed && !self.systems.iter().all(has_relay) {
+            return Err("--client-round-trip-us allows only quorate and baseline among --systems");
+        }
+        if self.measure != Measure::Commits && self.loads.is_some() {
+            return Err("--loads needs --measure commits");
+        }
+        if self.measure == Measure::Fsync && (self.on_volumes || is_delayed) {
+            return Err("--measure fsync takes neither --on-volumes nor --client-round-trip-us");
+        }
+        Ok(())
+    }
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    arguments.check()?;
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
     let Arguments {
@@ -82,12 +109,12 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     }
     let mut running = Running::default();
     for system in systems {
-        running.start(
-            *system,
-            sources,
-            &Site::default(),
-            arguments.warmup_seconds.into(),
-        )?;
+        let site = if arguments.on_volumes {
+            running.add_volumes(&arguments.volumes, &sources.dir)?
+        } else {
+            Site::default()
+        };
+        running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
     }
     if arguments.measure != Measure::Commits && running.topics.is_empty() {
         return Err("this measurement needs quorate or kafka among --systems".into());
@@ -118,17 +145,16 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         Sweep::new(&once).open(&subjects, arguments.connections.into())?;
         sweep.open(&subjects, arguments.connections.into())?;
     } else {
-        for clients in ON_ONE_CONNECTION {
-            sweep.closed(&running.subjects, clients, 1)?;
-        }
-        if !matches!(arguments.connections, 1 | 16) {
-            sweep.closed(&running.subjects, 1024, arguments.connections.into())?;
-        }
-        sweep.open(&running.subjects, arguments.connections.into())?;
-        for clients in ON_16_CONNECTIONS {
-            sweep.closed(&running.subjects, clients, 16)?;
-        }
+        let connections = arguments.connections.into();
+        let all = loads::all(&method.rates, connections);
+        let chosen = arguments.loads.as_ref().unwrap_or(&all);
+        loads::run(&mut sweep, &running.subjects, chosen, connections)?;
     }
-    output::print_line(*json, table::markdown(&Summary(&sweep.runs).table()));
+    let summary = Summary(&sweep.runs);
+    output::print_line(*json, table::markdown(&summary.table()));
+    let cpu_table = summary.cpu_table();
+    if cpu_table.len() > 1 {
+        output::print_line(*json, table::markdown(&cpu_table));
+    }
     output::finish(*json, &sweep.runs)
 }

@@ -4,12 +4,14 @@
 //! runs are kept, so that `summary` can give their median and range. Open loops rise in rate until
 //! each system has fallen behind.
 
+mod cpu;
 pub(crate) mod summary;
 
 use crate::commit::Plan;
 use crate::key_calls::Outcome;
 use crate::latency::{HistogramLog, Latencies, median};
 use clap::value_parser;
+use cpu::CpuMeter;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -28,7 +30,7 @@ pub(crate) struct Method {
     #[arg(long, default_value_t = 2.0, value_parser = parse_seconds)]
     pub(crate) seconds: f64,
     /// Offered loads in commits per second. A system that falls behind skips the higher ones.
-    /// Closed loops with up to 1,024 commits in flight run in any case
+    /// Closed loops with up to 1,024 commits in flight run as well
     #[arg(long, value_delimiter = ',', default_value = RATES)]
     #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
     pub(crate) rates: Vec<u32>,
@@ -52,6 +54,7 @@ pub(crate) struct Subject<'a> {
     /// Returns whether this way suits a load.
     pub(crate) suits: fn(&Plan) -> bool,
     pub(crate) run: Client<'a>,
+    pub(crate) cpu: CpuMeter,
 }
 
 impl<'a> Subject<'a> {
@@ -64,6 +67,7 @@ impl<'a> Subject<'a> {
             variant: "",
             suits: |_| true,
             run: Box::new(run),
+            cpu: CpuMeter::default(),
         }
     }
 
@@ -72,6 +76,12 @@ impl<'a> Subject<'a> {
         format!("{} {}", self.system, self.variant)
             .trim_end()
             .to_owned()
+    }
+
+    /// Names the process that generates the load, for a client that does not run in this one.
+    pub(crate) fn with_client_process(mut self, process: u32) -> Self {
+        self.cpu.client = Some(process);
+        self
     }
 
     pub(crate) fn variant(self, variant: &'static str, suits: fn(&Plan) -> bool) -> Self {
@@ -99,6 +109,11 @@ pub(crate) struct Run {
     pub(crate) p50_us: Option<f64>,
     pub(crate) p99_us: Option<f64>,
     pub(crate) p999_us: Option<f64>,
+    /// The average number of CPUs that all nodes together kept busy.
+    pub(crate) nodes_cpus: Option<f64>,
+    /// The average number of CPUs that the client kept busy.
+    pub(crate) client_cpus: Option<f64>,
+    pub(crate) client_cpu_us_per_record: Option<f64>,
 }
 
 pub(crate) struct Sweep<'a> {
@@ -137,7 +152,16 @@ impl<'a> Sweep<'a> {
 
     /// Measures open loops at rising rates.
     pub(crate) fn open(&mut self, subjects: &[Subject<'_>], connections: usize) -> Outcome<()> {
-        let mut rates = self.method.rates.clone();
+        self.open_at(self.method.rates.clone(), subjects, connections)
+    }
+
+    /// Works like [`Self::open`], with `rates` instead of those of the method.
+    pub(crate) fn open_at(
+        &mut self,
+        mut rates: Vec<u32>,
+        subjects: &[Subject<'_>],
+        connections: usize,
+    ) -> Outcome<()> {
         rates.sort_unstable();
         rates.dedup();
         // The subjects that still keep up, each with its lowest median latency.
@@ -213,7 +237,8 @@ impl<'a> Sweep<'a> {
             ),
         };
         let label = format!("{load}, round {round}, {}", subject.name());
-        let latencies = (subject.run)(plan).map_err(|error| format!("{label}: {error}"))?;
+        let measured = subject.cpu.during(plan, || (subject.run)(plan));
+        let (latencies, cpus) = measured.map_err(|error| format!("{label}: {error}"))?;
         let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
         eprintln!(
             "{label}: {} commits, p50 {p50:.0} us, p99 {p99:.0} us",
@@ -224,6 +249,8 @@ impl<'a> Sweep<'a> {
             eprintln!("no commit began within that run. Raise --seconds");
         }
         let seconds = self.method.seconds;
+        let records_per_s = latencies.count() as f64 / plan.seconds_of(&latencies);
+        let rounded = |value: f64| (value * 1e3).round() / 1e3;
         Ok(Run {
             system: subject.system.to_owned(),
             variant: subject.variant.to_owned(),
@@ -237,6 +264,11 @@ impl<'a> Sweep<'a> {
             p50_us: latencies.known_quantile_us(0.5),
             p99_us: latencies.known_quantile_us(0.99),
             p999_us: latencies.known_quantile_us(0.999),
+            nodes_cpus: cpus.map(|cpus| rounded(cpus.nodes)),
+            client_cpus: cpus.map(|cpus| rounded(cpus.client)),
+            client_cpu_us_per_record: cpus
+                .filter(|_| latencies.count() > 0)
+                .map(|cpus| rounded(cpus.client * 1e6 / records_per_s)),
         })
     }
 }

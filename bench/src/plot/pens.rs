@@ -16,13 +16,14 @@ const SYSTEMS: [(&str, RGBColor); 7] = [
 
 /// The colours of lines that are no system, such as percentiles. Their number limits a plot's
 /// lines.
-const OTHERS: [RGBColor; 6] = [
+const OTHERS: [RGBColor; 7] = [
     RGBColor(94, 60, 153),
     RGBColor(178, 24, 43),
     RGBColor(128, 144, 0),
     RGBColor(86, 190, 220),
     RGBColor(140, 81, 10),
     RGBColor(0, 77, 64),
+    RGBColor(240, 120, 110),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -35,7 +36,7 @@ pub(super) struct Pen {
 pub(super) fn choose<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Pen> {
     let mut pens: Vec<Pen> = Vec::new();
     for name in names.map(str::to_lowercase) {
-        assert!(pens.len() < OTHERS.len(), "a plot has at most six lines");
+        assert!(pens.len() < OTHERS.len(), "a plot has at most seven lines");
         let system = SYSTEMS.iter().find(|(start, _)| name.starts_with(start));
         let colour = system.map_or(OTHERS[pens.len()], |(_, colour)| *colour);
         pens.push(Pen {

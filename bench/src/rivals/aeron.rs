@@ -52,6 +52,7 @@ pub(super) fn start(
         .arg(&base_port)
         .arg(shared_memory.path().join("client"));
     let client = Rc::new((Generator::start(client, dir)?, shared_memory));
+    let process = client.0.process();
     let subjects = [(1, "(one thread)"), (2, "(two threads)")].map(|(threads, variant)| {
         let client = Rc::clone(&client);
         let run = move |plan: &Plan| {
@@ -60,7 +61,9 @@ pub(super) fn start(
                 .run(plan, threads)
                 .inspect(|_| std::thread::sleep(SPIN_TIME))
         };
-        Subject::new(AERON, run).variant(variant, |_| true)
+        Subject::new(AERON, run)
+            .variant(variant, |_| true)
+            .with_client_process(process)
     });
     Ok((nodes, subjects.into()))
 }

@@ -55,6 +55,10 @@ impl Generator {
         Ok(Self(RefCell::new(process)))
     }
 
+    pub(super) fn process(&self) -> u32 {
+        self.0.borrow().ids()[0]
+    }
+
     pub(super) fn run(&self, plan: &Plan, threads: usize) -> Outcome<Latencies> {
         let counts = [
             plan.clients,

@@ -1,7 +1,7 @@
 //! Starts the compared systems, and pairs each with its clients.
 
 use super::{aeron, zookeeper};
-use crate::commit::Plan;
+use crate::commit::{Plan, appender};
 use crate::default_quorum::DefaultQuorum;
 use crate::floor::{self, Engine};
 use crate::key_calls::Outcome;
@@ -11,6 +11,7 @@ use crate::processes::Processes;
 use crate::quorum::{Setup, TOPIC};
 use crate::site::Site;
 use crate::sweep::Subject;
+use crate::volumes::disks::{Choice, Volumes};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -31,6 +32,15 @@ pub(super) enum System {
     Zookeeper,
 }
 
+/// A way to send records to Quorate.
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+enum QuorateClient {
+    /// The appender of `quorate-client`, which combines records into batches
+    Appender,
+    /// One request for each record, as from many separate clients
+    Requests,
+}
+
 #[derive(clap::Args)]
 pub(super) struct Sources {
     /// Directory in which `bench/peers/get` stored the other systems
@@ -45,6 +55,13 @@ pub(super) struct Sources {
     /// Another build of `quorate`, such as the last release
     #[arg(long, value_name = "PATH")]
     baseline: Option<PathBuf>,
+    /// Ways to send records to Quorate and its baseline. Each one is shown as a system
+    #[arg(long, value_delimiter = ',', default_value = "appender,requests")]
+    quorate_clients: Vec<QuorateClient>,
+    /// Time that a relay adds between the client and each node, there and back. Only for Quorate
+    /// and its baseline
+    #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
+    pub(super) client_round_trip_us: u64,
 }
 
 /// A log that clients reach with Kafka's protocol.
@@ -60,11 +77,25 @@ pub(super) struct Running {
     pub(super) subjects: Vec<Subject<'static>>,
     pub(super) topics: Vec<Topic>,
     nodes: Vec<Processes>,
+    /// The volumes, which are declared last so that they are unmounted after the nodes have ended.
+    volumes: Vec<Volumes>,
 }
 
 type Started = Outcome<(Processes, Vec<Subject<'static>>)>;
 
 impl Running {
+    /// Prepares three volumes for one system, and keeps them for as long as the systems run.
+    pub(super) fn add_volumes(&mut self, choice: &Choice, parent: &Path) -> Outcome<Site> {
+        std::fs::create_dir_all(parent)?;
+        let volumes = Volumes::new(choice, parent)?;
+        let site = Site {
+            volumes: volumes.paths(),
+            ..Site::default()
+        };
+        self.volumes.push(volumes);
+        Ok(site)
+    }
+
     pub(super) fn start(
         &mut self,
         system: System,
@@ -77,14 +108,16 @@ impl Running {
         let (nodes, subjects) = match system {
             System::Floor => (Processes::new(dir)?, floor_subjects(dir, site)),
             System::Quorate => {
-                self.quorate(names::QUORATE, sources.quorate.as_deref(), dir, site)?
+                let names = [names::QUORATE, names::QUORATE_REQUESTS];
+                self.quorate(names, sources.quorate.as_deref(), sources, site)?
             }
             System::Baseline => {
                 let program = sources
                     .baseline
                     .as_ref()
                     .ok_or("the baseline needs --baseline")?;
-                self.quorate(names::BASELINE, Some(program), dir, site)?
+                let names = [names::BASELINE, names::BASELINE_REQUESTS];
+                self.quorate(names, Some(program), sources, site)?
             }
             System::Aeron => aeron::start(peers, dir, site)?,
             System::Zookeeper => zookeeper::start(peers, dir, site)?,
@@ -102,37 +135,48 @@ impl Running {
             },
         )
         .or_else(|error| nodes.cluster.fail(&error.to_string()))?;
-        for subject in subjects {
-            self.subjects.push(settling(subject, &nodes, dir)?);
+        for mut subject in subjects {
+            subject.cpu.nodes = nodes.ids();
+            self.subjects.push(settling(subject, &nodes, dir, site)?);
         }
         self.nodes.push(nodes);
         Ok(())
     }
 
+    /// Starts a build of Quorate. Its two names are for the appender and for single requests.
     fn quorate(
         &mut self,
-        system: &'static str,
+        [system, with_requests]: [&'static str; 2],
         program: Option<&Path>,
-        dir: &Path,
+        sources: &Sources,
         site: &Site,
     ) -> Started {
+        let setup = Setup {
+            volumes: &site.volumes,
+            ..Setup::new(program, &sources.dir)
+        };
+        let delay = Duration::from_micros(sources.client_round_trip_us) / 2;
         let DefaultQuorum {
             addresses,
+            servers,
             processes,
             ..
-        } = DefaultQuorum::start(&Setup {
-            volumes: &site.volumes,
-            ..Setup::new(program, dir)
-        })?;
+        } = DefaultQuorum::start_with_client_delay(&setup, delay)?;
         self.topics.push(Topic {
             system,
-            servers: addresses.servers(),
+            servers: servers.clone(),
             name: TOPIC,
         });
-        Ok((
-            processes,
-            vec![Subject::new(system, move |plan| addresses.run(plan))],
-        ))
+        let mut subjects = Vec::new();
+        if sources.quorate_clients.contains(&QuorateClient::Appender) {
+            subjects.push(Subject::new(system, move |plan| {
+                appender::run(&servers, plan)
+            }));
+        }
+        if sources.quorate_clients.contains(&QuorateClient::Requests) {
+            subjects.push(Subject::new(with_requests, move |plan| addresses.run(plan)));
+        }
+        Ok((processes, subjects))
     }
 
     #[cfg(not(feature = "peers"))]
@@ -248,15 +292,26 @@ fn warm_up(subjects: &[Subject<'_>], seconds: f64) -> Outcome<()> {
 
 /// Makes each run wait for the system's remaining writes, which would slow the next system down.
 /// That also fails if a node has ended.
-fn settling(subject: Subject<'static>, nodes: &Processes, dir: &Path) -> Outcome<Subject<'static>> {
+fn settling(
+    subject: Subject<'static>,
+    nodes: &Processes,
+    dir: &Path,
+    site: &Site,
+) -> Outcome<Subject<'static>> {
     let (ids, run) = (nodes.ids(), subject.run);
-    let (meter, dir) = (Meter::new(ids.clone(), dir)?, File::open(dir)?);
+    let meter = Meter::new(ids.clone(), dir)?;
+    let mut dirs = site.volumes.clone();
+    if dirs.is_empty() {
+        dirs.push(dir.to_owned());
+    }
     let run = Box::new(move |plan: &Plan| {
         let latencies = run(plan)?;
         if !crate::meter::all_run(&ids) {
             return Err("a node has ended".into());
         }
-        rustix::fs::syncfs(&dir)?;
+        for dir in &dirs {
+            rustix::fs::syncfs(File::open(dir)?)?;
+        }
         meter.wait_until_idle()?;
         Ok(latencies)
     });

@@ -70,10 +70,9 @@ pub(super) fn start(
     let mut client = java::command(peers, "zookeeper", &[], "ZooKeeperClient")?;
     client.arg(format!("127.0.0.1:{}", ports[leader]));
     let client = Generator::start(client, dir)?;
-    Ok((
-        nodes,
-        vec![Subject::new(ZOOKEEPER, move |plan| client.run(plan, 0))],
-    ))
+    let process = client.process();
+    let subject = Subject::new(ZOOKEEPER, move |plan| client.run(plan, 0));
+    Ok((nodes, vec![subject.with_client_process(process)]))
 }
 
 fn state_of(port: u16) -> io::Result<String> {

@@ -4,7 +4,7 @@ use super::Run;
 use crate::key_calls::Outcome;
 use crate::latency::median;
 use crate::plot::{self, Labels};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The cells of a table. The first row has the headings.
@@ -189,6 +189,38 @@ impl Summary<'_> {
         table
     }
 
+    /// Returns a table of CPU use, with a row for each load and each variant of a system.
+    pub(crate) fn cpu_table(&self) -> Table {
+        let mut groups = BTreeMap::<_, Vec<&Run>>::new();
+        for run in self.0.iter().filter(|run| run.nodes_cpus.is_some()) {
+            let name = format!("{} {}", run.system, run.variant);
+            groups.entry((Load::of(run), name)).or_default().push(run);
+        }
+        let headings = [
+            "load",
+            "system",
+            "nodes: CPUs",
+            "client: CPUs",
+            "client: us per record",
+        ];
+        let mut table = vec![headings.map(str::to_owned).to_vec()];
+        for ((load, name), runs) in groups {
+            let cell = |figure: fn(&Run) -> Option<f64>| {
+                Spread::cell(Spread::of(
+                    runs.iter().copied().filter_map(figure).collect(),
+                ))
+            };
+            table.push(vec![
+                load.text(),
+                name.trim_end().to_owned(),
+                cell(|run| run.nodes_cpus),
+                cell(|run| run.client_cpus),
+                cell(|run| run.client_cpu_us_per_record),
+            ]);
+        }
+        table
+    }
+
     /// Returns a table with a row for each system, and a column for each of `cells`.
     pub(crate) fn headline(&self, title: &str, cells: &[(Load, Figure)]) -> Table {
         let mut table = vec![vec![title.to_owned()]];
@@ -293,6 +325,20 @@ impl Summary<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cpu_table_leaves_out_runs_that_were_not_metered() {
+        let metered = Run {
+            system: "ours".to_owned(),
+            rate: Some(500),
+            nodes_cpus: Some(0.3),
+            client_cpus: Some(0.01),
+            client_cpu_us_per_record: Some(20.0),
+            ..Run::default()
+        };
+        let table = Summary(&[Run::default(), metered]).cpu_table();
+        assert_eq!(table[1..], [["500/s offered", "ours", "0.3", "0.01", "20"]]);
+    }
 
     #[test]
     fn a_rival_is_shown_with_its_best_variant_and_its_wins_are_listed() {

@@ -8,3 +8,4 @@ mod floor;
 mod hosts;
 mod kubernetes;
 mod load;
+mod rivals;

@@ -24,6 +24,9 @@ pub(super) const RUN_COLUMNS: &[&str] = &[
     "p50_us",
     "p99_us",
     "p999_us",
+    "nodes_cpus",
+    "client_cpus",
+    "client_cpu_us_per_record",
 ];
 pub(super) const FSYNC_COLUMNS: &[&str] =
     &["system", "usual_ms", "slowed_ms", "waits_for_majority"];

@@ -107,6 +107,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
     ),
     (
         "docs/benchmarks.md",
+        "Other systems on one machine",
+        "needs other systems: bench/tests/long/rivals.rs runs it with Quorate alone",
+    ),
+    (
+        "docs/benchmarks.md",
         "A flamegraph of a running node",
         "needs perf",
     ),
