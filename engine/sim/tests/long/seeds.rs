@@ -22,7 +22,7 @@ fn seeds_do_enough_and_break_no_promise() {
     let mut totals = Stats::default();
     let mut all_holds = HoldStats::default();
     for seed in 0..SEEDS_MAX {
-        if seed >= SEEDS && unreached(&totals).is_empty() {
+        if seed >= SEEDS && all_holds.faults > 0 && unreached(&totals).is_empty() {
             break;
         }
         let (outcome, holds) = run_holding(Scenario::of(seed), Holding::On, false);
