@@ -33,12 +33,15 @@ pub(crate) fn run(servers: &[String], plan: &Plan) -> Outcome<Latencies> {
         connections.push(runtime.block_on(Connection::open(servers, &value))?);
     }
     let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+    // The replacement is unsafe, because it needs a descriptor that stays open. An owned one does.
+    #[allow(deprecated)]
+    let timer = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?)?;
     let mut load = Load {
         runtime: &runtime,
         connections,
         value,
         due: Vec::new(),
-        timer: AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?)?,
+        timer,
     };
     pacing::run(&mut load, plan)
 }
