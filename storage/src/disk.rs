@@ -4,6 +4,7 @@
 //! each sector of an unflushed write is old or new while other sectors are untouched (D2).
 
 pub(crate) mod data_dir;
+pub(crate) mod deleted_files;
 pub(crate) mod dir_mutex;
 pub(crate) mod file_disk;
 pub(crate) mod replace;

@@ -30,6 +30,8 @@ mod tools;
 pub use disk::data_dir::{
     DataDir, DataDirError, DirLock, FsKind, LockError, check_data_dir, lock_dir, lock_log_dir,
 };
+#[doc(hidden)]
+pub use disk::deleted_files::DeletedFiles;
 pub use disk::file_disk::{FileDisk, LogFile};
 pub use disk::replace::{is_no_room, replace_file, write_synced};
 pub use disk::sim_disk;

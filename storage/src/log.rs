@@ -6,6 +6,7 @@ pub(crate) mod clean_shutdown;
 pub(crate) mod command;
 pub(crate) mod config;
 pub(crate) mod consumer_groups;
+pub(crate) mod deletion;
 pub(crate) mod derived;
 pub(crate) mod dir_watch;
 pub mod disk_io;

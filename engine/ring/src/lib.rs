@@ -59,6 +59,7 @@ mod buffer;
 pub mod clocks;
 mod completion;
 mod cpu;
+mod lease;
 mod map;
 mod names;
 mod op;
@@ -78,6 +79,8 @@ pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
 #[doc(hidden)]
+pub use lease::is_open_elsewhere;
+#[doc(hidden)]
 pub use map::Mapped;
 pub use names::{bind_all, use_built_in_resolver};
 pub use open_files::raise_open_files_limit;
@@ -94,6 +97,7 @@ fn main() -> std::process::ExitCode {
     harness::run([
         buffer::tests::all(),
         cpu::tests::all(),
+        lease::tests::all(),
         map::tests::all(),
         names::tests::all(),
         pace::tests::all(),

@@ -65,6 +65,17 @@ impl FsKind {
         Ok(Self::of((stat.f_type as u64) & 0xffff_ffff))
     }
 
+    /// Returns whether a write lease proves that nobody else uses a file. A lease on overlayfs
+    /// misses users of the underlying file, and one on a shared file system can miss other hosts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_reliable_leases(self) -> bool {
+        matches!(
+            self,
+            Self::Ext4 | Self::Xfs | Self::F2fs | Self::Btrfs | Self::Tmpfs
+        )
+    }
+
     fn of(magic: u64) -> Self {
         match magic {
             0xef53 => Self::Ext4,

@@ -2,6 +2,7 @@
 //! descriptors through the ring; everything else comes through here, on a background thread.
 
 use crate::disk::data_dir::{direct_alignment, fits_blocks};
+use crate::disk::deleted_files::retry_after_freeing;
 use crate::disk::{Disk, DiskFile, OpenMode};
 use quorate_ring::Mapped;
 use rustix::fs::{
@@ -11,7 +12,7 @@ use rustix::io::{Errno, retry_on_intr};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -56,7 +57,7 @@ impl Disk for FileDisk {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in std::fs::read_dir(dir)? {
+        for entry in retry_after_freeing(|| std::fs::read_dir(dir))? {
             let entry = entry?;
             if !entry.file_type()?.is_dir()
                 && let Ok(name) = entry.file_name().into_string()
@@ -87,9 +88,9 @@ impl Disk for FileDisk {
         if mode.is_direct() {
             options.custom_flags(libc::O_DIRECT);
         }
-        let file = match options.open(path) {
+        let file = match open_linked(&options, path) {
             Err(error) if mode.is_direct() && Errno::from_io_error(&error) == NO_DIRECT => {
-                options.custom_flags(0).open(path)?
+                open_linked(options.custom_flags(0), path)?
             }
             opened => opened?,
         };
@@ -105,7 +106,7 @@ impl Disk for FileDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        std::fs::rename(from, to)
+        retry_after_freeing(|| std::fs::rename(from, to))
     }
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
@@ -128,7 +129,7 @@ impl Disk for FileDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        match File::open(dir)?.sync_all() {
+        match retry_after_freeing(|| File::open(dir))?.sync_all() {
             // Shared folders of virtual machines have no fsync for directories. Each file system
             // that a node takes without log.dirs.any.file.system has one.
             Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(()),
@@ -143,12 +144,27 @@ impl Disk for FileDisk {
     }
 }
 
+/// Opens a file, and repeats the lookup if the file was deleted meanwhile.
+///
+/// A thread can be preempted inside `open`, after the lookup but before the file counts as open.
+/// `deleted_files.rs` may truncate the file during that time, which would look like corruption.
+fn open_linked(options: &OpenOptions, path: &Path) -> io::Result<File> {
+    retry_after_freeing(|| {
+        let file = options.open(path)?;
+        if file.metadata().is_ok_and(|found| found.nlink() == 0) {
+            return options.open(path);
+        }
+        Ok(file)
+    })
+}
+
 /// Calls `fallocate` and returns whether the file system supports it.
 fn fallocate(fd: &OwnedFd, flags: FallocateFlags, bytes: u64) -> io::Result<bool> {
-    match retry_on_intr(|| rustix::fs::fallocate(fd, flags, 0, bytes)) {
+    let allocate = || rustix::fs::fallocate(fd, flags, 0, bytes);
+    retry_after_freeing(|| match retry_on_intr(allocate) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(false),
         outcome => Ok(outcome.map(|()| true)?),
-    }
+    })
 }
 
 impl DiskFile for LogFile {
@@ -162,7 +178,7 @@ impl DiskFile for LogFile {
     }
 
     fn write_at(&self, buf: &[u8], pos: u64) -> io::Result<usize> {
-        Ok(rustix::io::pwrite(&*self.fd, buf, pos)?)
+        retry_after_freeing(|| Ok(rustix::io::pwrite(&*self.fd, buf, pos)?))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

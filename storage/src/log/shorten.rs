@@ -1,7 +1,8 @@
 //! The jobs that remove the beginning of the log, once a snapshot holds what they remove.
 
-use crate::disk::{Disk, found};
-use crate::error::{Context, Operation, StorageError};
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::log::deletion::delete_files;
 use crate::log::known_end::KnownEnd;
 use crate::log::log_start::LogStart;
 use crate::log::seal::{activate, unlink_behind};
@@ -29,13 +30,8 @@ impl Trim {
             is_replacing: false,
         };
         start.write(disk, dir)?;
-        for base in &self.segments {
-            for file in SegmentFile::ALL {
-                let path = segment_path(dir, *base, file);
-                found(disk.remove(&path)).during(Operation::Remove, &path)?;
-            }
-        }
-        disk.sync_dir(dir).during(Operation::FlushDir, dir)
+        let files = |base: &Offset| SegmentFile::ALL.map(|file| segment_path(dir, *base, file));
+        delete_files(disk, dir, self.segments.iter().flat_map(files))
     }
 }
 

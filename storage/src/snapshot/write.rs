@@ -1,7 +1,8 @@
 //! Writes a snapshot under a temporary name and renames it once durable.
 
-use crate::disk::{Disk, DiskFile, found, write_all};
+use crate::disk::{Disk, DiskFile, write_all};
 use crate::error::{Context, Operation, StorageError};
+use crate::log::deletion::delete_files;
 use crate::segment::{PART_SUFFIX, is_first_snapshot, parse_snapshot_name, snapshot_name};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::room::create_in_room;
@@ -302,11 +303,8 @@ pub fn remove_older_snapshots<D: Disk>(
     let is_older = |name: &&String| {
         !is_first_snapshot(name) && parse_snapshot_name(name).is_some_and(|end| end < oldest)
     };
-    for name in names.iter().filter(is_older) {
-        let path = dir.join(name);
-        found(disk.remove(&path)).during(Operation::Remove, &path)?;
-    }
-    disk.sync_dir(dir).during(Operation::FlushDir, dir)
+    let paths = names.iter().filter(is_older).map(|name| dir.join(name));
+    delete_files(disk, dir, paths)
 }
 
 /// Removes the snapshot at `path`, durably.
@@ -315,7 +313,5 @@ pub fn remove_older_snapshots<D: Disk>(
 /// Returns any I/O error.
 #[doc(hidden)]
 pub fn remove_snapshot<D: Disk>(disk: &D, path: &Path) -> Result<(), StorageError> {
-    found(disk.remove(path)).during(Operation::Remove, path)?;
-    let dir = path.parent().unwrap_or(path);
-    disk.sync_dir(dir).during(Operation::FlushDir, dir)
+    delete_files(disk, path.parent().unwrap_or(path), [path.to_owned()])
 }

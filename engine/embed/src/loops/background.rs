@@ -17,6 +17,7 @@
 //! | scrub | reads the log and the snapshot to detect corruption |
 //! | repairs | repairs damaged segments |
 //! | downloads | stores snapshots from the leader, removes old ones and reserves space |
+//! | freeing | frees the blocks of deleted segments and snapshots in steps |
 //! | names | spawns a thread for each DNS lookup |
 //! | watch | periodically checks the log directory and the free disk space |
 //!
@@ -27,10 +28,10 @@ mod scans;
 mod threads;
 
 use crate::durable::DurableProgress;
-use crate::loops::disk_budget::DiskBudget;
 use crate::loops::disk_budget::share::Share;
 use crate::loops::disk_budget::sliced_disk::SlicedDisk;
 use crate::loops::disk_budget::zeros::measure_saving_ns;
+use crate::loops::disk_budget::{DiskBudget, freeing};
 pub use crate::loops::mailbox::Mailbox;
 use crate::loops::repair::{RepairDone, RepairTask};
 #[doc(hidden)]
@@ -44,8 +45,8 @@ use quorate_replica::replica::{ReadId, SnapshotDone, SnapshotTask};
 use quorate_ring::{Appended, SnapshotPace, Waker};
 use quorate_security::{ClientSecurity, Guard};
 use quorate_storage::{
-    DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, Reader, SnapshotRead,
-    write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
+    DeletedFiles, DirGone, DirWatch, FileDisk, Job, JobDone, ReadError, ReadPlan, Reader,
+    SnapshotRead, write_quorum_state, write_quorum_state_without_voters, write_voter_holders,
 };
 use quorate_wire::ApiResponse;
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
@@ -137,6 +138,7 @@ struct Shared {
     appended: Appended,
     budget: Arc<DiskBudget>,
     catch_up: Arc<Share>,
+    deleted: Option<Arc<DeletedFiles>>,
     durable: Arc<DurableProgress>,
     zeros_saving_ns: OnceLock<u64>,
 }
@@ -150,7 +152,9 @@ impl Shared {
             return;
         };
         let free = space.f_bavail * space.f_frsize;
-        self.counts.set_free_bytes(free);
+        // Deleted files give up their space as soon as it is needed, so they must raise no alarm.
+        let deleted = self.deleted.as_deref().map_or(0, DeletedFiles::bytes);
+        self.counts.set_free_bytes(free + deleted);
         if self.zeros_saving_ns.get().is_none()
             && free >= PROBE_FREE_BYTES_MIN
             && let Ok(saving_ns) = measure_saving_ns(&self.log_dir)
@@ -179,6 +183,7 @@ impl Background {
         let threads = Threads::start(&counts)?;
         let budget = Arc::default();
         let shared = Arc::new(Shared {
+            deleted: freeing::start(&log_dir, &budget)?,
             log_dir,
             dir_watch,
             voters,

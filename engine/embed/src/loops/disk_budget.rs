@@ -1,8 +1,8 @@
 //! Throttles background disk work according to how much it delays commits.
 //!
 //! An fsync waits for whatever else the disk is writing, so zero-filling, snapshots, replica
-//! catch-up and scrubbing all add commit latency. A fixed rate limit would be too strict for a fast
-//! disk and too lax for a slow one.
+//! catch-up, scrubbing and deletion all add commit latency. A fixed rate limit would be too strict
+//! for a fast disk and too lax for a slow one.
 //!
 //! Instead, `delays.rs` compares each write group that overlapped background work with groups that
 //! did not. All background work then pauses for a multiple of the extra time. Work runs freely
@@ -12,6 +12,7 @@
 //! (`share.rs`).
 
 pub(crate) mod delays;
+pub(crate) mod freeing;
 pub(crate) mod scrub;
 pub(crate) mod share;
 pub(crate) mod sliced_disk;

@@ -16,7 +16,7 @@ const DISTANCE_BYTES_MAX: i64 = 2 * FAR_BEHIND_BYTES;
 const IDLE_MS: u64 = 1_000;
 
 /// Interval at which a paused job checks whether it may continue.
-const CHECK: Duration = Duration::from_millis(5);
+pub(super) const CHECK: Duration = Duration::from_millis(5);
 
 /// Tracks whether a background job keeps up with the log's growth. Used by one thread at a time.
 #[derive(Debug)]
