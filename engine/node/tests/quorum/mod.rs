@@ -15,6 +15,7 @@ mod compacted;
 mod damaged_snapshots;
 mod damaged_starts;
 mod damaged_voters;
+mod deletion;
 mod discovery;
 mod duplicate_ids;
 mod embedded;
