@@ -11,6 +11,9 @@ use std::ffi::OsString;
 
 const PREFIX: &str = "QUORATE_";
 
+/// The variables of Quorate's own build, which may still be set when the node starts.
+const OF_THE_BUILD: [&str; 3] = ["COMMIT", "BUILT_FROM", "VERSION_SUFFIX"];
+
 /// The settings found in the environment.
 #[derive(Debug, Default)]
 pub(crate) struct Variables {
@@ -32,6 +35,9 @@ pub(crate) fn read(
             continue;
         };
         if value.is_empty() || flags.contains(&&*variable) || is_service_link(rest, &value) {
+            continue;
+        }
+        if OF_THE_BUILD.contains(&rest) {
             continue;
         }
         let name = dotted(rest);
@@ -185,6 +191,7 @@ mod tests {
             ("QUORATE_ADMIN_PORT_9644_TCP_PROTO", "tcp"),
             ("QUORATE_BOOTSTRAP_SERVER", "a:9092"),
             ("QUORATE_VERSION", "1"),
+            ("QUORATE_COMMIT", "e9249222"),
             ("PATH", "/bin"),
         ]);
         let found = found.unwrap();
