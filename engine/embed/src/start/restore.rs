@@ -8,6 +8,10 @@
 //! acknowledged nothing, so discarding it is as safe as losing an empty disk. It is discarded when
 //! the flag names another backup, or when a listed voter turns out to have a log. In the second
 //! case the node starts empty, and joins that voter's quorum as an observer.
+//!
+//! A tentative log that meets an earlier restore of the same backup adopts that quorum's history
+//! id, and waits for its leader. The id is no data. The next start asks the voters again, and
+//! restores the backup afresh if none of them has a log any more.
 
 use super::directory;
 use super::error::ServerError;
@@ -50,14 +54,26 @@ pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), Serve
     directory::refuse_etcd_data(dir)?;
     directory::create(dir)?;
     let lock = lock_dir(dir)?;
-    let marker = fs::read_to_string(dir.join(MARKER)).ok();
-    let marker = marker.as_deref();
     let meta = Meta::read(dir).map_err(FormatError::from)?;
     let cannot_write = |source| FormatError::Io {
         operation: "prepare the restore in",
         path: dir.clone(),
         source,
     };
+    let marker = match fs::read(dir.join(MARKER)) {
+        Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        // The marker of a finished restore has no meaning.
+        Err(_) if meta.is_some() && has_data(config, meta.as_ref(), Some("")) => None,
+        Err(source) => {
+            return Err(ServerError::Format(FormatError::Io {
+                operation: "read",
+                path: dir.join(MARKER),
+                source,
+            }));
+        }
+    };
+    let marker = marker.as_deref();
     if has_data(config, meta.as_ref(), marker) {
         if backup.is_some() {
             tracing::info!("the data directory already has data, so the node ignores --from");
@@ -74,7 +90,9 @@ pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), Serve
         return Ok(());
     };
     let hash = match check_backup(backup) {
-        Ok(hash) if is_complete && marker == Some(&hash) => return Ok(()),
+        Ok(hash) if is_complete && marker == Some(&hash) && !has_met_quorum(config) => {
+            return Ok(());
+        }
         Ok(hash) => hash,
         Err(_) if is_complete && !backup.exists() => return Ok(()),
         Err(cause) => return Err(unusable(backup, &*cause)),
@@ -121,9 +139,15 @@ fn has_data(config: &ServerConfig, meta: Option<&Meta>, marker: Option<&str>) ->
     let was_restored_by_hand = stored.history.origin != 0 && marker.is_none();
     meta.known_cluster_id().is_some()
         || meta.node_id != config.node_id
-        || stored.history.id != 0
+        || stored.history.id != 0 && !(stored.is_newcomer && marker.is_some())
         || was_restored_by_hand
         || stored.gap == Gap::Settled && !is_at_origin()
+}
+
+/// Returns whether a tentative restore has met an established quorum, so that it can begin none.
+fn has_met_quorum(config: &ServerConfig) -> bool {
+    read_history(&FileDisk, &config.topic_dir())
+        .is_ok_and(|stored| stored.knows_of_quorum || stored.history.id != 0)
 }
 
 /// Returns whether an interrupted restore or removal has left the file `name` in `log`.

@@ -224,3 +224,22 @@ fn a_log_that_is_moved_back_after_a_failed_restore_is_not_deleted() -> TestResul
     assert!(log.join(format!("{:020}.log", 0)).exists());
     Ok(())
 }
+
+#[test]
+fn a_second_restore_names_a_forgotten_log_and_completes_once_that_is_gone() -> TestResult {
+    let (mut nodes, backup) = quorum_with_backup()?;
+    wipe(&mut nodes, &ALL);
+    start_from(&mut nodes, &ALL, &backup);
+    write_new_color(&nodes);
+    nodes.kill(3);
+    wipe(&mut nodes, &[1, 2]);
+    start_from(&mut nodes, &[1], &backup);
+    nodes.wait_for_log(1, "waiting for");
+    start_from(&mut nodes, &[3], &backup);
+    nodes.wait_for_log(1, "still has a log from an earlier restore");
+    nodes.stop(1);
+    wipe(&mut nodes, &[3]);
+    start_from(&mut nodes, &ALL, &backup);
+    assert_eq!(nodes.get("color"), "old");
+    Ok(())
+}

@@ -1,7 +1,13 @@
 //! Explains why a replica has no leader. The log output, `/readyz` and clients use the same text.
 
 use super::Replica;
-use quorate_raft::{Instant, Role};
+use quorate_raft::{Gap, Instant, Role};
+
+const EARLIER_RESTORE: &str = "this directory has only a backup, but its quorum exists already: \
+    another node still has a log from an earlier restore of that backup, perhaps with newer \
+    records. The node waits for a leader. To keep those records, see \"If the majority is lost for \
+    good\" in docs/repair.md. To drop them, stop all nodes, move the data of each aside, and \
+    restore again";
 
 impl Replica {
     /// Returns why a node with a new directory has no quorum yet.
@@ -13,6 +19,9 @@ impl Replica {
             .following()
             .is_some_and(|leader| leader.fetch_deadline > now);
         if raft.awaits_existing_quorum() && !has_leader {
+            if raft.history().origin != 0 && !raft.voters().is_empty() {
+                return Some(EARLIER_RESTORE.to_owned());
+            }
             return Some(match raft.voters().is_empty() {
                 true => "waiting for the leader of the quorum that this node joins".to_owned(),
                 false => "this directory is new, but its quorum exists already. The node waits \
@@ -22,12 +31,26 @@ impl Replica {
                     .to_owned(),
             });
         }
+        if raft.gap() == Gap::Agreed {
+            let wait =
+                "the restore waits until this node has copied its backup past the offset gap";
+            return Some(match &self.snapshot_failures().reason {
+                Some(reason) => format!("{wait}, which has failed: {reason}"),
+                None => wait.to_owned(),
+            });
+        }
         let voters: Vec<String> = raft
             .awaited_voters(now)
             .iter()
             .filter_map(|(id, _)| raft.voters().get(*id))
             .map(|voter| format!("{}@{}", voter.key.id, voter.endpoint))
             .collect();
+        let is_restoring = raft.history().origin != 0 && raft.history().id == 0;
+        if voters.is_empty() && is_restoring && !has_leader && raft.role() != Role::Leader {
+            let wait = "the restore waits for its first election. A majority of the voters must \
+                        run, with the same backup and with clocks within 10 s of each other";
+            return Some(wait.to_owned());
+        }
         (!voters.is_empty()).then(|| {
             let voters = voters.join(",");
             format!("waiting for {voters}: a new quorum begins when all its voters run")

@@ -1,5 +1,6 @@
 //! Bootstrap diagnostics for `quorum.founding=all`: which voters the node is waiting for, why it
-//! does not vote, and whether its configured voter list is out of date.
+//! does not vote, and whether its configured voter list is out of date. Under the other
+//! bootstrap rules, only a restored node reports what it waits for.
 
 use super::{LoopError, RaftLoop};
 use quorate_problems::{Problem, ProblemKind};
@@ -26,8 +27,8 @@ const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. 
 
 /// The bootstrap diagnostics already logged, kept to avoid repeats.
 pub(super) struct Reports {
-    /// The voters of the configuration.
-    listed: VoterSet,
+    /// The voters of the configuration, if all of them must be present.
+    listed: Option<VoterSet>,
     /// Whether the node started with a tentative restore (see `start::restore`).
     is_restoring: bool,
     looked_at: Option<Instant>,
@@ -41,13 +42,15 @@ pub(super) struct Reports {
 }
 
 impl RaftLoop {
-    /// Enables bootstrap diagnostics if `listed` holds the voters that must all be present.
+    /// Enables bootstrap diagnostics if `listed` holds the voters that must all be present, or if
+    /// the log began with a restore.
     pub(crate) fn with_first_voters(
         mut self,
         listed: Option<VoterSet>,
         is_restoring: bool,
     ) -> Self {
-        self.founding = listed.map(|listed| Reports {
+        let is_restored = self.member.replica.raft().history().origin != 0;
+        self.founding = (listed.is_some() || is_restored).then(|| Reports {
             listed,
             is_restoring,
             looked_at: None,
@@ -106,9 +109,11 @@ impl RaftLoop {
             reports.refused.push(id);
         }
         reports.log_wait(now, self.member.replica.bootstrap_wait(now));
-        if is_current(raft) {
+        if let Some(listed) = &reports.listed
+            && is_current(raft)
+        {
             warn_if_changed(&mut reports.role, role(raft));
-            warn_if_changed(&mut reports.difference, difference(raft, &reports.listed));
+            warn_if_changed(&mut reports.difference, difference(raft, listed));
         }
     }
 }
