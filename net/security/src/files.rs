@@ -14,9 +14,9 @@ const BYTES_MAX: u64 = 16 << 20;
 #[derive(Debug, Default)]
 pub struct Files(RefCell<Contents>);
 
-/// A snapshot of file contents by path. Missing or unreadable files map to `None`.
+/// A snapshot of file contents by path. Missing or unreadable files map to their error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Contents(BTreeMap<PathBuf, Option<Vec<u8>>>);
+pub struct Contents(BTreeMap<PathBuf, Result<Vec<u8>, SecurityError>>);
 
 impl Files {
     /// Returns the contents of a file, from the cache if it was read before.
@@ -25,11 +25,11 @@ impl Files {
     /// Fails if the file is unreadable or too large.
     pub fn bytes(&self, path: &Path) -> Result<Vec<u8>, SecurityError> {
         let known = &mut self.0.borrow_mut().0;
-        if let Some(Some(bytes)) = known.get(path) {
+        if let Some(Ok(bytes)) = known.get(path) {
             return Ok(bytes.clone());
         }
         let bytes = read(path);
-        known.insert(path.to_owned(), bytes.as_ref().ok().cloned());
+        known.insert(path.to_owned(), bytes.clone());
         bytes
     }
 
@@ -47,7 +47,7 @@ impl Files {
     /// See [`Self::bytes`].
     pub fn text_if_any(&self, path: &Path) -> Result<Option<String>, SecurityError> {
         match self.text(path) {
-            Err(_) if !with_home(path).exists() => Ok(None),
+            Err(_) if matches!(with_home(path).try_exists(), Ok(false)) => Ok(None),
             text => text.map(Some),
         }
     }
@@ -64,7 +64,7 @@ impl Contents {
     /// Rereads the same paths and returns a new snapshot.
     #[must_use]
     pub fn again(&self) -> Self {
-        let now = |path: &PathBuf| (path.clone(), read(path).ok());
+        let now = |path: &PathBuf| (path.clone(), read(path));
         Self(self.0.keys().map(now).collect())
     }
 }

@@ -48,6 +48,7 @@ pub use tls::stores::{Lookup, STORE_KEYS};
 pub mod tls_parts {
     pub use crate::files::Files as FileReader;
     pub use crate::tls::certificate::common_name;
+    pub use crate::tls::own_chain::relied_until_s;
     pub use crate::tls::pem::{certificates_among_blocks, private_key};
     pub use crate::tls::reload::{ReloadSchedule, expiry_warnings};
     pub use crate::tls::trust::{ListenerSide, VerifiedTrust};

@@ -7,6 +7,7 @@ mod constraints;
 mod encrypted_key;
 mod failures;
 mod masked;
+pub(crate) mod own_chain;
 pub(crate) mod pem;
 mod refusal;
 pub(crate) mod reload;

@@ -354,3 +354,19 @@ fn fetch_that_has_waited_gets_no_records_after_its_rule_is_removed() {
     assert_eq!(guard.reload(), []);
     assert_eq!(sent(), (29, 0));
 }
+
+#[test]
+fn an_unreadable_file_is_not_taken_for_a_missing_one() {
+    for name in ["users.txt", "acls.txt", "quorate-switched"] {
+        let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
+        let path = dir.path().join(name);
+        let _ = fs::remove_file(&path);
+        // Not even root can read a link to itself.
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        let loaded = Guard::load(settings, Problems::default(), Some(dir.path().into()));
+        says(
+            &loaded.map(drop).map_err(|error| error.to_string()),
+            "cannot read",
+        );
+    }
+}

@@ -26,6 +26,7 @@ use tempfile::TempDir;
 mod certificates;
 mod changes;
 mod issuers;
+mod own_chains;
 mod trust;
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -287,9 +288,9 @@ fn stores_that_cannot_serve_are_refused_with_the_remedy() {
         .split_inclusive("-----END CERTIFICATE-----\n")
         .collect();
     let turned = [blocks[1], blocks[0], blocks[2]].concat();
-    says(
-        &open(&write("turned.pem", turned.as_bytes()), &trusted),
-        "in the wrong order",
+    assert_eq!(
+        open(&write("turned.pem", turned.as_bytes()), &trusted),
+        Ok(())
     );
     let other = fs::read_to_string(ours.issue("other", &["localhost"], (2020, 2999))).unwrap();
     let key = other

@@ -188,7 +188,7 @@ impl Scrape<'_> {
 
     fn write_security(&self, page: &mut Exposition) {
         let name = "quorate_certificate_days";
-        let help = "Days until the certificate of an encrypted listener expires.";
+        let help = "Days until the certificate of a listener, or a CA that it relies on, expires.";
         page.family(name, Kind::Gauge, help);
         let guard = self.shared.guard.as_ref();
         for (listener, days) in guard.iter().flat_map(|guard| guard.days_left(self.wall_ms)) {

@@ -1,11 +1,14 @@
 //! The checks of a node's [`Protection`] against its log, at startup and while it replicates.
 
 use super::guard::Guard;
+use super::logged::marker::MARKER_NAME;
 use super::logged::tables::{IN_USE, Tables};
 use super::protection::{ENFORCED_NAME, Protection};
 use crate::SecurityError;
 use crate::settings::DOWNGRADE_KEY;
 use quorate_storage::AccessTables;
+use std::path::Path;
+use std::{fs, io};
 
 impl Guard {
     /// Returns flags for the kinds of access control that this node enforces, for a backup.
@@ -31,7 +34,9 @@ impl Guard {
         has_records: bool,
     ) -> Result<(), SecurityError> {
         self.seen().is_established = has_records;
-        Protection::of_log(tables).check(&self.settings, "the log has")?;
+        let has_run_without_rules = has_records && self.seen().missing.has_run_without_rules;
+        self.seen().missing.has_run_without_rules = has_run_without_rules;
+        self.check_log(tables, has_run_without_rules)?;
         self.check_replicated(tables)?;
         if self.settings.allows_downgrade() {
             tracing::warn!(
@@ -45,8 +50,81 @@ impl Guard {
         {
             tracing::warn!(%error, "cannot write {ENFORCED_NAME}. The write will be retried at the \
                                     next start");
+            // The old record must not vouch for a later start without the authorizer. Its copy in
+            // the log's folder keeps the other protections.
+            if self.settings.rules_file.is_some()
+                && Protection::has_run_without_rules(&self.settings, dir)
+            {
+                let _ = fs::remove_file(dir.join(ENFORCED_NAME));
+            }
         }
         Ok(())
+    }
+
+    /// Checks the settings against the log. ACL rules that have arrived while this node ran without
+    /// an authorizer have never protected anything here, so a restart opens nothing.
+    fn check_log(
+        &self,
+        tables: Option<&AccessTables>,
+        has_run_without_rules: bool,
+    ) -> Result<(), SecurityError> {
+        let mut needed = Protection::of_log(tables);
+        needed.rules &= !has_run_without_rules;
+        needed.check(&self.settings, "the log has")
+    }
+
+    /// Checks the settings against the records of access control in the data directory.
+    pub(super) fn check_directory(&self, dir: &Path) -> Result<(), SecurityError> {
+        let marker = dir.join(MARKER_NAME);
+        if self.has_users_or_rules()
+            && let Err(error) = fs::File::open(&marker)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            let path = marker.display();
+            return Err(SecurityError::new(format!(
+                "cannot read {path}: {error}. Check its owner"
+            )));
+        }
+        Protection::check_recorded(&self.settings, dir)
+    }
+
+    /// Repeats the checks of a start against the current log and directory, with blocking I/O.
+    ///
+    /// # Errors
+    /// Returns the error with which a start with unchanged settings would fail.
+    #[doc(hidden)]
+    pub fn check_next_start(&self) -> Result<(), SecurityError> {
+        let Some(dir) = &self.data_dir else {
+            return Ok(());
+        };
+        self.check_directory(dir)?;
+        let has_run_without_rules = Protection::has_run_without_rules(&self.settings, dir);
+        self.check_log(self.view.load_full().tables(), has_run_without_rules)
+    }
+
+    /// Describes the ACL rules of the quorum that this node ignores for lack of an authorizer.
+    pub(super) fn unenforced_rules(&self) -> Option<String> {
+        if self.settings.rules_file.is_some() || self.settings.allows_downgrade() {
+            return None;
+        }
+        let cause = if Protection::of_log(self.view.load().tables()).rules {
+            "the log has ACLs".to_owned()
+        } else {
+            let seen = self.seen();
+            format!(
+                "node {} has ACLs",
+                seen.missing.voter_with_authorizer(&seen.voters)?
+            )
+        };
+        let deadline = if self.settings.has_login() {
+            ""
+        } else {
+            " before its next start"
+        };
+        Some(format!(
+            "{cause}, but this node does not enforce them, so its clients have all permissions. \
+             Set authorizer.class.name and super.users{deadline}"
+        ))
     }
 
     /// Checks that a running node may keep serving after it has replicated `tables`.

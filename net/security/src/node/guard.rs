@@ -137,9 +137,10 @@ impl Guard {
         guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
         guard.seen().missing.allows_downgrade = guard.settings.allows_downgrade();
         if let Some(dir) = &guard.data_dir {
+            guard.seen().missing.has_run_without_rules =
+                Protection::has_run_without_rules(&guard.settings, dir);
             finish_restore(&guard.settings, dir)?;
-            let source = format!("the data directory {} has enforced", dir.display());
-            Protection::recorded(&guard.settings, dir).check(&guard.settings, &source)?;
+            guard.check_directory(dir)?;
             guard.seen().missing.loaded = FileSet::loaded_in(dir);
         } else {
             // No raft loop will name a leader.
@@ -240,7 +241,8 @@ impl Guard {
     pub(super) fn file_fault(&self) -> Option<String> {
         let fault = self.seen().file_fault.clone()?;
         Some(format!(
-            "a changed file could not be loaded, so its previous contents remain in effect: {fault}"
+            "a changed file could not be loaded, so its previous contents remain in effect, and \
+             the next start may fail: {fault}"
         ))
     }
 
@@ -248,10 +250,12 @@ impl Guard {
     #[doc(hidden)]
     #[must_use]
     pub fn expiry_fault(&self) -> Option<String> {
-        let mut listeners = self.days_left(now_s() * 1000).into_iter();
-        let (listener, _) = listeners.find(|(_, days)| *days < 0)?;
+        let state = self.state();
+        let mut expiries = state.listeners.expiries.iter();
+        let (listener, _) = expiries.find(|(_, expiry)| expiry.own_s < now_s())?;
         Some(format!(
-            "the certificate of listener {listener} has expired. Replace the file"
+            "the certificate of listener {listener} has expired. Replace the file, or the next \
+             start fails"
         ))
     }
 
@@ -278,7 +282,8 @@ impl Guard {
         self.peers.clone()
     }
 
-    /// Returns each TLS listener's name and the days until its certificate expires.
+    /// Returns each TLS listener's name and the days until its certificate, or a CA that it relies
+    /// on, expires.
     #[must_use]
     pub fn days_left(&self, now_ms: i64) -> Vec<(String, i64)> {
         let days = |at_s: &i64| (at_s - now_ms / 1000).div_euclid(86_400);
@@ -287,7 +292,7 @@ impl Guard {
             .listeners
             .expiries
             .iter()
-            .map(|(name, at_s)| (name.clone(), days(at_s)))
+            .map(|(name, expiry)| (name.clone(), days(&expiry.relied_s)))
             .collect()
     }
 

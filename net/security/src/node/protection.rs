@@ -13,6 +13,7 @@ use super::principal::ANONYMOUS;
 use super::rewrite::replace;
 use super::unswitched::missing::{FileSet, HAS_AUTHORIZER};
 use crate::SecurityError;
+use crate::files::Files;
 use crate::settings::{DOWNGRADE_KEY, ListenerSettings, NodeSettings};
 use quorate_format::AccessTable;
 use quorate_storage::AccessTables;
@@ -21,6 +22,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 pub(super) use quorate_storage::ENFORCED_NAME;
+
+/// An empty file in the data directory which says that the last start had the downgrade key.
+const DOWNGRADED_NAME: &str = "quorate-downgraded";
 
 // Nodes report these flags in `security_files`, and backups store them.
 const RULES: u8 = HAS_AUTHORIZER.cast_unsigned();
@@ -119,6 +123,32 @@ impl Protection {
         }
     }
 
+    /// Fails if `settings` cannot enforce the protection that the data directory has had.
+    pub(super) fn check_recorded(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
+        let source = format!("the data directory {} has enforced", dir.display());
+        let checked = Self::recorded(settings, dir).check(settings, &source);
+        if checked.is_err() {
+            // An unreadable record demands all, and the remedy for that is not a downgrade.
+            for dir in record_dirs(settings, dir) {
+                Files::default().text_if_any(&dir.join(ENFORCED_NAME))?;
+            }
+        }
+        checked
+    }
+
+    /// Returns whether both records prove that this node has already run on this log with logins
+    /// and no authorizer, and needed no downgrade for that. A missing record proves nothing.
+    pub(super) fn has_run_without_rules(settings: &NodeSettings, dir: &Path) -> bool {
+        let recorded = Self::recorded(settings, dir);
+        settings.has_login()
+            && recorded.users
+            && !recorded.rules
+            && record_dirs(settings, dir)
+                .iter()
+                .all(|dir| has_whole_record(dir))
+            && matches!(dir.join(DOWNGRADED_NAME).try_exists(), Ok(false))
+    }
+
     /// Reads the record in one directory. An unreadable record demands all.
     fn read(dir: &Path) -> Self {
         let text = match fs::read_to_string(dir.join(ENFORCED_NAME)) {
@@ -146,6 +176,12 @@ impl Protection {
     /// Durably records the protection of `settings` in the data directory. Only a deliberate
     /// downgrade removes anything from the record.
     pub(super) fn record(settings: &NodeSettings, dir: &Path) -> io::Result<()> {
+        let marker = dir.join(DOWNGRADED_NAME);
+        match (settings.allows_downgrade(), marker.try_exists()?) {
+            (true, false) => replace(&marker, "")?,
+            (false, true) => fs::remove_file(marker)?,
+            _ => {}
+        }
         Self::configured(settings).add_to_record(settings, dir)
     }
 

@@ -173,7 +173,8 @@ impl Reloader {
                 tracing::warn!(
                     listener,
                     days,
-                    "the certificate expires soon. Replace the file, and the node will reload it"
+                    "the certificate expires soon, or a CA that the listener relies on does. \
+                     Replace the file, and the node will reload it"
                 );
             }
         }

@@ -86,7 +86,7 @@ pub fn forget_restore(dir: &Path) -> io::Result<()> {
 /// Runs the checks deferred by [`note_restore`], if this is the first start after a restore.
 pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), SecurityError> {
     let note = dir.join(RESTORED_NAME);
-    if !note.exists() {
+    if note.symlink_metadata().is_err() {
         return Ok(());
     }
     let rules = Protection {
@@ -101,7 +101,7 @@ pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), 
     };
     needed.check(settings, "the quorum of the restored backup had")?;
     let file = dir.join("acls.txt");
-    if file.exists() {
+    if file.symlink_metadata().is_ok() {
         rules.check(settings, &format!("{} has", file.display()))?;
     }
     // The lasting record must exist before the note is removed.

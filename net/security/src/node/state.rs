@@ -12,7 +12,7 @@ use crate::login::users::{UserChange, Users};
 use crate::node::principal::{ANONYMOUS, Principal, parse_principal};
 use crate::node::rules::{Rule, Rules, parse_rules};
 use crate::settings::{ListenerSettings, NodeSettings, Protocol};
-use crate::tls::stores::{CertificateFacts, Identity, Stores};
+use crate::tls::stores::{CertificateFacts, Expiry, Identity, Stores};
 use crate::tls::trust::ListenerSide;
 use crate::{SecurityError, tls};
 use aws_lc_rs::digest;
@@ -61,8 +61,8 @@ pub struct Listeners {
     pub(super) own_principal: Principal,
     /// A certificate problem that may cause some peers or clients to reject this node.
     pub(super) doubt: Option<SecurityError>,
-    /// Each TLS listener's name and certificate expiry, in Unix seconds.
-    pub(super) expiries: Vec<(String, i64)>,
+    /// Each TLS listener's name and certificate expiry.
+    pub(super) expiries: Vec<(String, Expiry)>,
     /// The other certificates that the node relies on: each trust store, and its own chain for
     /// calling peers.
     relied_on: Vec<Vec<CertificateDer<'static>>>,
@@ -319,7 +319,7 @@ impl Listeners {
         for listener in &settings.listeners {
             let (gate, facts) = load_listener(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
-            expiries.extend(facts.ends_s.map(|at| (listener.name.clone(), at)));
+            expiries.extend(facts.expiry.map(|at| (listener.name.clone(), at)));
             relied_on.push(facts.trusted);
             signing_fault = signing_fault.or(facts.unable_to_sign.map(|subject| {
                 SecurityError::new(format!(
@@ -337,6 +337,12 @@ impl Listeners {
         {
             let stores =
                 Stores::read_for_client(&|key| settings.value(&listener.name, key), files)?;
+            let own = expiries.iter_mut().find(|(name, _)| *name == listener.name);
+            if let Some(((_, own), caller)) = own.zip(stores.facts(stores.verifies_servers).expiry)
+            {
+                own.own_s = own.own_s.min(caller.own_s);
+                own.relied_s = own.relied_s.min(caller.relied_s);
+            }
             relied_on.extend(stores.identity.map(|identity| identity.chain));
         }
         Ok(Self {
@@ -484,8 +490,16 @@ fn load_listener(
     }
     let (mut tls, mut facts) = (None, CertificateFacts::default());
     if listener.protocol.is_encrypted() {
-        let stores = Stores::read(&get, files)?;
-        facts = stores.facts();
+        let verifies_clients = get("ssl.client.auth").is_some_and(|asks| asks != "none");
+        let stores = match Stores::read(&get, files) {
+            // This listener does not use its trust store. `load_peers` reads the one for peers.
+            Err(_) if !verifies_clients => Stores::read(
+                &|key| get(key).filter(|_| !key.starts_with("ssl.truststore.")),
+                files,
+            )?,
+            stores => stores?,
+        };
+        facts = stores.facts(verifies_clients);
         tls = Some(tls::for_listener(stores)?);
     }
     let mechanisms = match listener.protocol.has_login() {

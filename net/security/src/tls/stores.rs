@@ -1,8 +1,8 @@
 //! Loads key stores, trust stores and TLS options from Kafka's `ssl.*` settings.
 
 use super::certificate::Details;
-use super::pem;
 use super::rules::CertificateRules;
+use super::{own_chain, pem};
 use crate::SecurityError;
 use crate::files::Files;
 use quorate_properties::text_of;
@@ -86,11 +86,19 @@ pub(crate) struct Stores {
     pub(crate) rules: CertificateRules,
 }
 
+/// The times at which a listener's certificates expire, in Unix seconds.
+#[derive(Clone, Copy)]
+pub(crate) struct Expiry {
+    /// The end of the certificate or its issuer, after which the key store no longer loads.
+    pub(crate) own_s: i64,
+    /// The first end among the certificate and all CAs that the listener relies on.
+    pub(crate) relied_s: i64,
+}
+
 /// The properties of a listener's certificate that the node monitors.
 #[derive(Default)]
 pub(crate) struct CertificateFacts {
-    /// The earliest expiry in the certificate chain, in Unix seconds.
-    pub(crate) ends_s: Option<i64>,
+    pub(crate) expiry: Option<Expiry>,
     pub(crate) trusted: Vec<CertificateDer<'static>>,
     /// The certificate's subject, if its key usage forbids signatures.
     pub(crate) unable_to_sign: Option<String>,
@@ -98,21 +106,30 @@ pub(crate) struct CertificateFacts {
 
 impl Stores {
     /// Returns the expiry times and key usage to monitor.
-    pub(crate) fn facts(&self) -> CertificateFacts {
+    pub(crate) fn facts(&self, verifies_peers: bool) -> CertificateFacts {
         let Some(own) = &self.identity else {
             return CertificateFacts::default();
         };
         CertificateFacts {
-            ends_s: Some(own.details.not_after_s),
+            expiry: Some(Expiry {
+                own_s: own.details.not_after_s,
+                relied_s: own_chain::relied_until_s(
+                    &own.chain,
+                    &self.trusted,
+                    verifies_peers,
+                    now_s(),
+                ),
+            }),
             trusted: self.trusted.clone(),
             unable_to_sign: (!own.details.may_sign).then(|| own.details.subject.clone()),
         }
     }
 
     pub(crate) fn read(get: &Lookup<'_>, files: &Files) -> Result<Self, SecurityError> {
+        let trusted = read_trusted(get, files);
         Ok(Self {
-            identity: read_identity(get, files)?,
-            trusted: read_trusted(get, files)?,
+            identity: read_identity(get, files, trusted.as_deref().unwrap_or_default())?,
+            trusted: trusted?,
             client_auth: match get("ssl.client.auth").as_deref() {
                 None | Some("none") => ClientAuth::None,
                 Some("requested") => ClientAuth::Requested,
@@ -212,7 +229,11 @@ fn read_rules(get: &Lookup<'_>, files: &Files) -> Result<CertificateRules, Secur
         .map_err(|text| SecurityError::new(text).at(path.unwrap_or_default()))
 }
 
-fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, SecurityError> {
+fn read_identity(
+    get: &Lookup<'_>,
+    files: &Files,
+    trusted: &[CertificateDer<'static>],
+) -> Result<Option<Identity>, SecurityError> {
     let store = store_text("keystore", get, files)?;
     let (chain, key, place, key_place) = match (store, get("ssl.keystore.certificate.chain")) {
         (Some((text, path)), None) => (text.clone(), text, path.clone(), path),
@@ -234,8 +255,8 @@ fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, Se
     let password = get("ssl.key.password");
     let key = pem::private_key(&key, password.as_deref()).map_err(|error| error.at(key_place))?;
     let read = || {
-        let chain = pem::certificates(&chain)?;
-        let details = check_chain(&chain)?;
+        let (chain, details) =
+            own_chain::build(&pem::certificates(&chain)?, &key, trusted, now_s())?;
         if !details.is_version_3 {
             let text = format!("the certificate of {} {NOT_VERSION_3}", details.subject);
             return Err(SecurityError::new(text));
@@ -249,32 +270,6 @@ fn read_identity(get: &Lookup<'_>, files: &Files) -> Result<Option<Identity>, Se
     read()
         .map(Some)
         .map_err(|error: SecurityError| error.at(place))
-}
-
-/// Checks that a chain is ordered leaf first and currently valid, and returns the leaf's details.
-fn check_chain(chain: &[CertificateDer<'_>]) -> Result<Details, SecurityError> {
-    let details: Result<Vec<Details>, _> = chain.iter().map(Details::read).collect();
-    let details = details?;
-    for pair in details.windows(2) {
-        if pair[0].issuer != pair[1].subject {
-            return Err(SecurityError::new(format!(
-                "the certificates are in the wrong order: {} is signed by {}, but {} follows. Put \
-                 the leaf certificate first, then the one that signed it",
-                pair[0].subject, pair[0].issuer, pair[1].subject
-            )));
-        }
-    }
-    let now_s = now_s();
-    match details.iter().find_map(|one| one.fault_at(now_s)) {
-        Some(fault) => Err(fault),
-        None => {
-            // A chain expires as soon as any of its certificates does.
-            let not_after_s = details.iter().map(|one| one.not_after_s).min();
-            let own = details.into_iter().next().zip(not_after_s);
-            own.map(|(own, not_after_s)| Details { not_after_s, ..own })
-                .ok_or_else(|| SecurityError::new("there is no certificate"))
-        }
-    }
 }
 
 /// Returns the Unix time in seconds.
@@ -334,6 +329,7 @@ fn store_text(
         return Ok(None);
     };
     let bytes = files.bytes(Path::new(&location))?;
+    let location = name_of_memory_file(&location).unwrap_or(location);
     match bytes[..] {
         [0xfe, 0xed, 0xfe, 0xed, ..] => Err(must_convert("JKS", &location).at(&location)),
         // A PKCS12 store begins with its version, 3. A key has 0 or 1 there.
@@ -352,6 +348,14 @@ fn store_text(
         ))),
         _ => Ok(Some((text_of(&bytes), location))),
     }
+}
+
+/// Returns the name of the in-memory file at `path`. `quorate-etcd` joins a certificate and its key
+/// in such a file, and names it after the file that the operator knows.
+fn name_of_memory_file(path: &str) -> Option<String> {
+    let target = std::fs::read_link(path).ok()?;
+    let name = target.to_str()?.strip_prefix("/memfd:")?;
+    Some(name.trim_end_matches(" (deleted)").to_owned())
 }
 
 fn quoted(path: &str) -> String {

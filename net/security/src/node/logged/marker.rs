@@ -27,7 +27,7 @@ pub(super) struct Marker {
 }
 
 pub(super) fn has_marker(dir: &Path) -> bool {
-    dir.join(MARKER_NAME).exists()
+    dir.join(MARKER_NAME).symlink_metadata().is_ok()
 }
 
 /// Returns the rules that allowed CLUSTER_ACTION in this node's ACL file when ACL rules moved to

@@ -236,6 +236,8 @@ impl Guard {
             .lock_reason()
             .or_else(less_guarded)
             .or_else(|| self.load_fault())
+            .or_else(|| self.expiry_fault())
+            .or_else(|| self.unenforced_rules())
         else {
             return self.problems.resolve(kind, id);
         };

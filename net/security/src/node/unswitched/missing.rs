@@ -5,9 +5,10 @@
 //! serves no clients and does not lead. It never fetches the file automatically, because a peer's
 //! copy could revive a deleted user.
 //!
-//! A node without an authorizer is also locked if a voter has one when it starts. Two exceptions
-//! let a running quorum enable or disable ACLs: a node that had already reached the quorum, and one
-//! that has had rules itself. Such nodes merely do not lead while most voters have an authorizer.
+//! A node without an authorizer is also locked if a voter has one when it starts. Three exceptions
+//! let a running quorum enable or disable ACLs: a node that had already reached the quorum, one
+//! with logins that restarts as it ran before, and one that has had rules itself. Such nodes merely
+//! do not lead while most voters have an authorizer.
 //!
 //! A node is locked in the same way if it starts with an empty log and less authentication than a
 //! voter has. It then also stops (`enforcing.rs`).
@@ -130,6 +131,8 @@ pub(in crate::node) struct Missing {
     reports: BTreeMap<NodeId, (FileSet, Instant)>,
     /// Whether this node has no authorizer configured.
     pub(in crate::node) lacks_authorizer: bool,
+    /// Whether an earlier process has served this log with logins and without an authorizer.
+    pub(in crate::node) has_run_without_rules: bool,
     /// Whether the operator has allowed this node to give up its authorizer.
     pub(in crate::node) allows_downgrade: bool,
     /// The nodes with an authorizer, and whether they had it when this node started.
@@ -176,6 +179,14 @@ impl Missing {
         track(&mut self.authenticators, node, is_on, !self.has_met_quorum);
     }
 
+    /// Returns one of `voters` that has reported an authorizer.
+    pub(in crate::node) fn voter_with_authorizer(&self, voters: &[NodeId]) -> Option<NodeId> {
+        voters
+            .iter()
+            .copied()
+            .find(|id| self.authorizers.contains_key(id))
+    }
+
     /// Returns whether the leader has an authorizer and this node does not. The leader is used for
     /// comparison because a follower may never hear from other followers.
     pub(in crate::node) fn has_more_guarded_leader(&self) -> bool {
@@ -213,6 +224,7 @@ impl Missing {
         };
         if self.lacks_authorizer
             && !self.loaded.rules
+            && !self.has_run_without_rules
             && let Some(voter) = voter_at_start(&self.authorizers)
         {
             return LockoutStatus::Unguarded(voter);
