@@ -69,6 +69,7 @@ pub use log::tail;
 pub use log::voter_sets::{LoggedSet, voters_in};
 pub use log::write_group::{GroupIo, GroupLocation};
 pub use recovery::found::Torn;
+pub use recovery::next_start::NextStart;
 pub use recovery::open::open_log;
 pub use recovery::peer_repair::{Mended, OtherCopies, mend_log, voters_of_damaged_log};
 pub use recovery::resume::{OpenedLog, RecoveryReport};
@@ -95,7 +96,7 @@ pub use tools::backup::{
 pub use tools::checkpoint::CheckpointWriter;
 pub use tools::dump::{BatchDump, Dump, DumpError, Listed, RecordDump, dump};
 pub use tools::fresh_start::{GapRule, OFFSET_GAP};
-pub use tools::live_copy::trim_live_copy;
+pub use tools::live_copy::{end_of_live_copy, trim_live_copy};
 pub use tools::recover::Survivor;
 pub use tools::remains::Remains;
 pub use tools::restore::{Restore, copy_over_gap, is_left_by_restore};

@@ -29,6 +29,7 @@
 pub(crate) mod found;
 pub(crate) mod from_recovery_point;
 pub(crate) mod inspect;
+pub(crate) mod next_start;
 pub(crate) mod open;
 pub(crate) mod peer_repair;
 pub(crate) mod read_ahead;

@@ -3,7 +3,7 @@
 #[doc(hidden)]
 use crate::error::{Context, Operation};
 use crate::log::state_file::{QUORUM_STATE_NAME, read_partition_metadata};
-use crate::tools::recover::read_survivor;
+use crate::tools::recover::{Tolerance, read_survivor};
 use crate::{
     BackupError, Disk, FileDisk, GapRule, GroupOffsets, Io, LogConfig, LogWriter, NewVoters,
     OFFSET_GAP, ProducerBatch, RecoveryError, Restore, SequenceCheck, SequenceError, SnapshotInfo,
@@ -64,7 +64,7 @@ impl ProducerStates {
 
 #[doc(hidden)]
 pub fn look_at_survivor(dir: &Path) -> Result<Survivor, RecoveryError> {
-    read_survivor(&FileDisk, dir, false).map(|(survivor, _)| survivor)
+    read_survivor(&FileDisk, dir, Tolerance::Strict).map(|(survivor, _)| survivor)
 }
 #[doc(hidden)]
 pub fn make_only_voter(

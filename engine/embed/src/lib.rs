@@ -11,6 +11,7 @@ mod link;
 pub mod loops;
 #[doc(hidden)]
 pub mod machine;
+mod own_problem;
 mod process;
 mod released;
 #[doc(hidden)]
@@ -27,6 +28,8 @@ pub use embedded::peer_probe::accepts_connections;
 pub use embedded::test_quorum::TestQuorum;
 pub use machine::cgroup::memory_limit;
 pub use machine::file_system::FileSystem;
+#[doc(hidden)]
+pub use own_problem::OwnProblem;
 #[doc(hidden)]
 pub use process::{Controls, Process, StopRequest};
 /// The client library, whose `Client` is returned by [`Node::client`].

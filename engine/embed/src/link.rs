@@ -2,6 +2,7 @@
 
 use crate::durable::DurableProgress;
 use crate::machine::file_system::FileSystem;
+use crate::own_problem::OwnProblem;
 use crate::process::Controls;
 use crossbeam_queue::{ArrayQueue, SegQueue};
 use quorate_net::connection_set::HttpPages;
@@ -29,6 +30,7 @@ pub(crate) struct Link {
     pub controls: OnceLock<Controls>,
     pub guard: OnceLock<Arc<Guard>>,
     pub file_system: OnceLock<FileSystem>,
+    pub own_problem: OnceLock<OwnProblem>,
     pub pages: OnceLock<Weak<Pages>>,
     pub durable: OnceLock<Arc<DurableProgress>>,
     pub peer_pages: OnceLock<HttpPages>,
@@ -49,6 +51,7 @@ impl Link {
             controls: OnceLock::new(),
             guard: OnceLock::new(),
             file_system: OnceLock::new(),
+            own_problem: OnceLock::new(),
             pages: OnceLock::new(),
             durable: OnceLock::new(),
             peer_pages: OnceLock::new(),

@@ -120,7 +120,7 @@ impl Background {
         counts: Arc<BackgroundCounts>,
         waker: Waker,
     ) -> io::Result<Self> {
-        Self::spawn(log_dir, voters, counts, waker, None)
+        Self::spawn(log_dir, voters, counts, waker, None, || ())
     }
 
     pub fn start_secured(
@@ -130,7 +130,7 @@ impl Background {
         waker: Waker,
         guard: Option<Arc<Guard>>,
     ) -> io::Result<Self> {
-        Self::spawn(log_dir, voters, counts, waker, guard)
+        Self::spawn(log_dir, voters, counts, waker, guard, || ())
     }
 }
 

@@ -1,8 +1,9 @@
 //! Node startup. `server.rs` runs the steps in order.
 
 pub(crate) mod directory;
-mod error;
+pub(crate) mod error;
 pub mod flush_probe;
+mod next_start;
 mod opened;
 mod other_quorum;
 mod placement;

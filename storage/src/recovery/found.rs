@@ -26,6 +26,9 @@ pub(crate) struct Inspection<'a> {
     pub mapped_below: Option<Offset>,
     /// Whether a missing epoch checkpoint or log identity may be rebuilt from the segments.
     pub is_salvage: bool,
+    /// Whether each segment ends at its first bad batch, whatever its marks promise. The caller
+    /// must then judge the last segment's [`Torn`] itself.
+    pub ignores_marks: bool,
 }
 
 /// A progress callback, invoked every few MiB with the current segment and the total bytes read.

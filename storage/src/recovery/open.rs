@@ -36,6 +36,7 @@ pub fn open_log<D: Disk>(
         dir: &config.dir,
         mapped_below: None,
         is_salvage: false,
+        ignores_marks: false,
         topic_id: Some(config.topic_id),
         index_interval_bytes: config.index_interval_bytes,
         quorum_epoch,

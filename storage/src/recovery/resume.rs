@@ -26,6 +26,7 @@ use crate::log::spare::{Spare, largest_spare, reuse_spare};
 use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
 use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::{Found, Tail, Torn};
+use crate::recovery::next_start::check_inodes;
 use crate::segment::{Layout, SPARE_NAME, SegmentFile, block_ceil, block_floor, segment_path};
 use crate::snapshot::info::SnapshotInfo;
 use quorate_format::{
@@ -160,6 +161,9 @@ pub(crate) fn repair<D: Disk>(
     let dir = config.dir.clone();
     act_on(disk, config, found).map_err(|source| {
         if source.is_no_room() {
+            if let Err(no_inodes) = check_inodes(&dir) {
+                return no_inodes.into();
+            }
             RecoveryError::NoRoom {
                 dir,
                 needed,

@@ -180,6 +180,9 @@ impl<'a> Walk<'a> {
         let file = disk
             .open(&path, OpenMode::ReadDirect)
             .during(Operation::Open, &path)?;
+        if self.what.ignores_marks {
+            return self.foreign(&file, &path, base, disk);
+        }
         let file_bytes = file.len().during(Operation::Read, &path)?;
         let layout = Layout::of_file(file_bytes).filter(|_| place != Place::Before);
         let marks = match layout {

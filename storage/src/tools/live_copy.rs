@@ -1,26 +1,79 @@
-//! Makes a log that was copied during writes look like one that has stopped at an earlier record.
+//! Reads a log whose files were copied one after another while its node was writing.
 //!
-//! A copy reads the active segment from front to back, and overtakes the writer. It then has the
-//! zeros of unwritten space where its marks, which it reads last, promise durable records. Recovery
-//! must take that for corruption. All records from before the start of the copy precede those
-//! zeros, so the segment is cut off there.
+//! Each part of such a copy shows a different moment:
+//!
+//! - The copy reads the active segment from front to back, and overtakes the writer. It then has
+//!   the zeros of unwritten space where its marks, which it reads last, promise durable records.
+//! - A segment that is sealed meanwhile shrinks, so it loses its marks, and `tar` pads it with
+//!   zeros. The next segment is not on the copy's list of files.
+//! - The small files may be older or newer than the segments, by an election, a roll or a trim.
+//!
+//! A start must take all of that for damage, because on a voter's own disk it means that
+//! acknowledged records are lost. But all records from before the copy began are intact and precede
+//! the first zeros, so a recovery, which begins a new history, can keep them.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::{Disk, OpenMode};
 use crate::error::RecoveryError;
 use crate::log::known_end::KNOWN_END_NAME;
+use crate::log::log_start::LOG_START_NAME;
 use crate::log::marks::identity_in_marks;
+use crate::log::state_file::EPOCH_CHECKPOINT_NAME;
+use crate::recovery::found::{Found, Tail};
 use crate::recovery::inspect::segments_of;
 use crate::segment::{SegmentFile, segment_path};
-use crate::tools::remains::Remains;
+use crate::tools::recover::{Survivor, Tolerance, read_survivor};
+use crate::tools::salvage::Without;
 use quorate_format::BATCH_BYTES_LIMIT;
-use quorate_raft::DirectoryId;
+use quorate_raft::Offset;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 const SECTOR_BYTES: u64 = 512;
+
+/// Returns the offset up to which a recovery would keep the log in `dir`, if a copy during writes
+/// explains the `fault` with which the log has failed to open.
+#[doc(hidden)]
+#[must_use]
+pub fn end_of_live_copy(dir: &Path, fault: &RecoveryError) -> Option<Offset> {
+    read_live_copy(dir, fault).map(|(survivor, _)| survivor.log_end)
+}
+
+/// Reads the intact records of a log that has failed to open with `fault`, and changes nothing.
+/// Returns `None` if the log has damage that a copy during writes does not explain.
+pub(super) fn read_live_copy(dir: &Path, fault: &RecoveryError) -> Option<(Survivor, Found)> {
+    let mut disk = Without(vec![
+        dir.join(KNOWN_END_NAME),
+        dir.join(EPOCH_CHECKPOINT_NAME),
+    ]);
+    match fault {
+        RecoveryError::Corrupt { .. }
+        | RecoveryError::EndLost { .. }
+        | RecoveryError::EpochAhead { .. } => {}
+        // The log was trimmed after its segments had been copied.
+        RecoveryError::MissingSnapshot { .. } => disk.0.push(dir.join(LOG_START_NAME)),
+        _ => return None,
+    }
+    let (survivor, found) = disk
+        .read(|disk| read_survivor(disk, dir, Tolerance::LiveCopy))
+        .ok()?;
+    let Tail::Foreign { position, torn } = &found.tail else {
+        return None;
+    };
+    let is_end_explained = match torn {
+        Some(torn) => is_partly_unwritten(&File::open(&torn.segment).ok()?, *position).ok()?,
+        None => *position > 0,
+    };
+    // A log without its beginning must not pass for an empty one, which would have no users.
+    let has_beginning = if found.log_start.offset == Offset(0) {
+        found.log_end > Offset(0)
+    } else {
+        found.snapshot.is_some()
+    };
+    (found.clean.is_none() && is_end_explained && has_beginning).then_some((survivor, found))
+}
 
 /// Prepares the copy of a log in `dir` for recovery. Damage of any other kind stays as it is.
 ///
@@ -42,7 +95,7 @@ pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     let _ = fs::remove_file(dir.join(KNOWN_END_NAME));
     let Err(RecoveryError::Corrupt {
         segment, position, ..
-    }) = Remains::read(dir, DirectoryId::UNDEFINED)
+    }) = Without::default().read(|disk| read_survivor(disk, dir, Tolerance::Salvage))
     else {
         return Ok(());
     };

@@ -30,21 +30,35 @@ pub struct Survivor {
     pub configured: Vec<NodeId>,
 }
 
+/// The faults that [`read_survivor`] tolerates.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tolerance {
+    /// Only what a start tolerates.
+    Strict,
+    /// Also a missing epoch checkpoint or log identity.
+    Salvage,
+    /// Also marks and a vote that were copied at another time than the records.
+    LiveCopy,
+}
+
 /// Reads the log in `dir` and changes nothing.
 pub(crate) fn read_survivor<D: Disk>(
     disk: &D,
     dir: &Path,
-    is_salvage: bool,
+    tolerance: Tolerance,
 ) -> Result<(Survivor, Found), RecoveryError> {
     std::fs::read_dir(dir).during(Operation::List, dir)?;
     let election = read_quorum_state(disk, dir)?;
+    let is_live_copy = tolerance == Tolerance::LiveCopy;
+    let epoch_bound = election.filter(|_| !is_live_copy);
     let inspection = Inspection {
         dir,
         mapped_below: None,
-        is_salvage,
+        is_salvage: tolerance != Tolerance::Strict,
+        ignores_marks: is_live_copy,
         topic_id: None,
         index_interval_bytes: 4096,
-        quorum_epoch: election.map_or(Epoch(i32::MAX), |election| election.epoch),
+        quorum_epoch: epoch_bound.map_or(Epoch(i32::MAX), |election| election.epoch),
         producers: ProducerLimits::default(),
     };
     let directory = read_directory(disk, &inspection)?;

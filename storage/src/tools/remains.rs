@@ -13,7 +13,8 @@ use crate::log::voter_sets::LoggedSet;
 use crate::recovery::found::Found;
 use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::check_batches;
-use crate::tools::recover::{Survivor, read_survivor};
+use crate::tools::live_copy::read_live_copy;
+use crate::tools::recover::{Survivor, Tolerance, read_survivor};
 use crate::tools::salvage::Without;
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{
@@ -46,6 +47,9 @@ pub struct Remains {
     pub history: StoredHistory,
     /// The corrupt state files that were ignored.
     pub damaged: Vec<PathBuf>,
+    /// Whether the log looks like a copy of a running node, and was read up to its first unwritten
+    /// part. Its node may have acknowledged more records.
+    pub is_live_copy: bool,
     pub(super) found: Found,
 }
 
@@ -55,7 +59,23 @@ impl Remains {
     /// # Errors
     /// Returns the error that startup would report.
     pub fn read(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
-        let newest = Self::read_folder(dir, own)?;
+        Self::read_newest(dir, own, false)
+    }
+
+    /// Like [`Self::read`], but also accepts files that were copied while their node was writing.
+    ///
+    /// # Errors
+    /// Returns the error that startup would report, if such a copy does not explain it.
+    pub fn read_any_copy(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
+        Self::read_newest(dir, own, true)
+    }
+
+    fn read_newest(
+        dir: &Path,
+        own: DirectoryId,
+        accepts_live_copy: bool,
+    ) -> Result<Self, RecoveryError> {
+        let newest = Self::read_folder(dir, own, accepts_live_copy)?;
         let path = dir.join(RECOVERED_NAME);
         let line = found(fs::read_to_string(&path)).during(Operation::Read, &path)?;
         let line = line.unwrap_or_default();
@@ -63,18 +83,31 @@ impl Remains {
             return Ok(newest);
         };
         let (kept, begun) = (dir.join(folder), newest.found.log_start);
-        if start.parse() != Ok(begun.offset.0) || !kept.is_dir() || newest.is_used()? {
+        if start.parse() != Ok(begun.offset.0)
+            || !kept.is_dir()
+            || newest.is_live_copy
+            || newest.is_used()?
+        {
             return Ok(newest);
         }
         Ok(Self {
             recovered: Some(begun),
-            ..Self::read_folder(&kept, own)?
+            ..Self::read_folder(&kept, own, true)?
         })
     }
 
-    fn read_folder(dir: &Path, own: DirectoryId) -> Result<Self, RecoveryError> {
+    fn read_folder(
+        dir: &Path,
+        own: DirectoryId,
+        accepts_live_copy: bool,
+    ) -> Result<Self, RecoveryError> {
         let mut disk = Without::default();
-        let (mut survivor, found) = disk.read(|disk| read_survivor(disk, dir, true))?;
+        let whole = disk.read(|disk| read_survivor(disk, dir, Tolerance::Salvage));
+        let is_live_copy = whole.is_err();
+        let (mut survivor, found) = match whole {
+            Err(fault) if accepts_live_copy => read_live_copy(dir, &fault).ok_or(fault)?,
+            whole => whole?,
+        };
         let history = disk.read(|disk| Ok(read_history(disk, dir)?))?;
         leave_out_forced_voter(&mut survivor, &found);
         Ok(Self {
@@ -84,6 +117,7 @@ impl Remains {
             holders: read_voter_holders(&FileDisk, dir, own).unwrap_or_default(),
             history,
             damaged: disk.0,
+            is_live_copy,
             found,
         })
     }

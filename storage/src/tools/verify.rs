@@ -77,6 +77,7 @@ fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyRepo
         dir,
         mapped_below: None,
         is_salvage: false,
+        ignores_marks: false,
         topic_id: None,
         index_interval_bytes: 4096,
         // A copy of a log without quorum-state is checked for all but that.

@@ -132,6 +132,14 @@ impl<S: StateMachine> Node<S> {
         durable.cloned().expect("the node has started")
     }
 
+    /// Returns a handle with which the application reports a problem of this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_problem(&self) -> crate::own_problem::OwnProblem {
+        let problem = self.handle.runner.link.own_problem.get();
+        problem.cloned().expect("the node has started")
+    }
+
     /// Replaces the JSON documents that the controller listener serves over HTTP, by their paths.
     #[doc(hidden)]
     pub fn publish_peer_pages(&self, pages: Vec<(&'static str, String)>) {

@@ -155,12 +155,14 @@ impl Config {
     /// machine then receives [`on_backup_restored`](crate::StateMachine::on_backup_restored).
     ///
     /// Startup fails while another voter responds or keeps a connection open. Has no effect on an
-    /// empty directory, or if the node is already the only voter.
-    pub fn recover_alone(self) -> Self {
-        Self {
-            recovers: true,
-            ..self
-        }
+    /// empty directory, or if the node is already the only voter and its log is complete.
+    ///
+    /// If the directory was copied while its node was writing, this keeps all records from before
+    /// the copy began.
+    pub fn recover_alone(mut self) -> Self {
+        self.recovers = true;
+        self.recovery.is_forced = true;
+        self
     }
 
     /// Lets [`recover_alone`](Self::recover_alone) proceed although another program responds at the
@@ -175,7 +177,8 @@ impl Config {
     #[doc(hidden)]
     pub fn recover_copy(mut self) -> Self {
         self.recovery.is_copy = true;
-        self.recover_alone()
+        self.recovers = true;
+        self
     }
 
     fn of(file: Option<PathBuf>, fault: Option<String>) -> Self {

@@ -27,7 +27,8 @@ pub(super) fn prepare(
     next_offset: u64,
 ) -> Result<(), Box<dyn Error>> {
     let dir = &config.log_dir;
-    if let Ok(reason) = fs::read_to_string(dir.join(DIFFERS_FILE)) {
+    if dir.join(DIFFERS_FILE).symlink_metadata().is_ok() {
+        let reason = fs::read_to_string(dir.join(DIFFERS_FILE)).unwrap_or_default();
         let reason = match reason.trim() {
             "" => {
                 "the state of this node differed from that of the quorum. See \

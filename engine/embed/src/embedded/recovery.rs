@@ -1,6 +1,7 @@
 //! Makes a starting node the only voter of its quorum, as `quorate recover` does.
 
 use super::peer_probe::accepts_connections;
+use crate::start::error::open_error;
 use quorate_config::ServerConfig;
 use quorate_config::meta_properties::{FROM_QUORUM, Meta};
 use quorate_format::{LoggedVoter, VoterListener};
@@ -18,6 +19,9 @@ pub(super) struct Recovery {
     pub assumes_stopped: bool,
     /// Whether the directory is an old copy, which may be wrong about being the only voter.
     pub is_copy: bool,
+    /// Whether the operator has asked for the recovery. Only then may it leave out what could also
+    /// be damage.
+    pub is_forced: bool,
 }
 
 pub(super) fn recover(
@@ -35,9 +39,14 @@ pub(super) fn recover(
         finish_swap(&log_dir)?;
     }
     let key = ReplicaKey::new(meta.node_id, DirectoryId(meta.directory_id));
-    let remains = Remains::read(&log_dir, key.directory_id)?;
+    let remains = if options.is_forced {
+        Remains::read_any_copy(&log_dir, key.directory_id)?
+    } else {
+        Remains::read(&log_dir, key.directory_id).map_err(|fault| open_error(&log_dir, fault))?
+    };
+    let can_open = !remains.is_live_copy || remains.recovered.is_some();
     let voters = voters(config, &remains);
-    if !options.is_copy && matches!(voters[..], [(only, _)] if only.matches(key)) {
+    if can_open && !options.is_copy && matches!(voters[..], [(only, _)] if only.matches(key)) {
         return Ok(());
     }
     if !remains.is_log() {
@@ -74,7 +83,15 @@ pub(super) fn recover(
     let kept = successor.kept();
     successor.write(&mut drop)?;
     gap.wait_until_after(successor.start);
+    if remains.is_live_copy {
+        tracing::warn!(
+            "the log looks like a copy of a running node. Its records before offset {} are kept, \
+             which include all from before the copy began",
+            log.log_end
+        );
+    }
     tracing::warn!(
+        kept_before_offset = %log.log_end,
         old_log = %kept.display(),
         "this node is the only voter now. Records that only other nodes had are lost. Empty the \
          directories of all other nodes before they start"

@@ -166,7 +166,8 @@ impl Shared {
 
 impl Background {
     /// Starts the worker threads for the open log in `log_dir`. `waker` wakes the loop that
-    /// receives results, and `guard` supplies credentials for connecting to peers.
+    /// receives results, and `guard` supplies credentials for connecting to peers. The `watch`
+    /// thread calls `check_next_start` periodically.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned or the log is missing.
@@ -176,6 +177,7 @@ impl Background {
         counts: Arc<BackgroundCounts>,
         waker: Waker,
         guard: Option<Arc<Guard>>,
+        mut check_next_start: impl FnMut() + Send + 'static,
     ) -> io::Result<Self> {
         let results = Mailbox::new(RESULTS_MAX, waker);
         let dir_watch = DirWatch::new(&log_dir)?;
@@ -198,7 +200,8 @@ impl Background {
         let (mailbox, watched) = (Arc::clone(&results), Arc::clone(&shared));
         thread_group::spawn("watch", move || {
             watch(&watched.dir_watch, &mailbox, &ended, || {
-                watched.measure_disk()
+                watched.measure_disk();
+                check_next_start();
             });
         })?;
         Ok(Self {
@@ -435,7 +438,7 @@ impl Background {
 
 /// Periodically calls `also` and checks that the log directory still exists. Reports its
 /// disappearance once and exits.
-fn watch(dir: &DirWatch, results: &Mailbox<Done>, ended: &Receiver<()>, also: impl Fn()) {
+fn watch(dir: &DirWatch, results: &Mailbox<Done>, ended: &Receiver<()>, mut also: impl FnMut()) {
     also();
     while ended.recv_timeout(WATCH_PAUSE) == Err(RecvTimeoutError::Timeout) {
         also();

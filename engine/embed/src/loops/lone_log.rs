@@ -80,7 +80,7 @@ impl LoneLog {
         let counts = Arc::new(BackgroundCounts::default());
         let dir = config.dir.clone();
         let opened = open_log(FileDisk, config, EPOCH)?;
-        let background = Background::spawn(dir, Vec::new(), counts, ring.waker(), None)?;
+        let background = Background::spawn(dir, Vec::new(), counts, ring.waker(), None, || ())?;
         let metrics = Arc::new(LogMetrics::default());
         let mut driver = LogDriver::new(
             opened.writer,

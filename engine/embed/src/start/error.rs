@@ -6,9 +6,9 @@ use quorate_config::format::FormatError;
 use quorate_raft::Offset;
 use quorate_ring::RingError;
 use quorate_security::SecurityError;
-use quorate_storage::{DataDirError, LockError, RecoveryError, StateFileError};
+use quorate_storage::{DataDirError, LockError, RecoveryError, StateFileError, end_of_live_copy};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// An error that prevented a node from starting or forced it to stop.
 #[derive(Debug, thiserror::Error)]
@@ -132,4 +132,15 @@ impl ServerError {
             _ => 1,
         }
     }
+}
+
+/// Converts the `fault` of the log in `dir`, and names the way out if a recovery would accept it.
+pub(crate) fn open_error(dir: &Path, fault: RecoveryError) -> ServerError {
+    let Some(end) = end_of_live_copy(dir, &fault) else {
+        return fault.into();
+    };
+    ServerError::os("open the log")(io::Error::other(format!(
+        "{fault}. If this is a file backup of a running node, and no quorum is left, use `quorate \
+         recover` or Config::recover_alone. That keeps the records before offset {end}"
+    )))
 }

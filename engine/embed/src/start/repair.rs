@@ -2,7 +2,7 @@
 //! `quorate_storage::mend_log` decides which repairs are safe.
 
 use crate::loops::repair::OtherVoters;
-use crate::start::error::ServerError;
+use crate::start::error::{ServerError, open_error};
 use quorate_config::ServerConfig;
 use quorate_net::raft_wire::Identity;
 use quorate_raft::Endpoint;
@@ -37,7 +37,7 @@ pub(super) fn open_and_repair<T>(
         // Stop if the same damage recurs, or a disk that loses the repair would loop forever.
         let is_new = repaired.replace(damage.to_string()) != Some(damage.to_string());
         if !is_new || !repair(config, identity, security, &damage) {
-            return Err(damage.into());
+            return Err(open_error(&config.topic_dir(), damage));
         }
     }
 }

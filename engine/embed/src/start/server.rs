@@ -13,6 +13,7 @@ mod settings;
 use crate::link::LoopEnd;
 use crate::loops::raft_loop::state::State;
 use crate::machine::file_system::FileSystem;
+use crate::own_problem::OwnProblem;
 use crate::start::opened::{Opened, store_history};
 use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
@@ -20,7 +21,7 @@ use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::repair::open_and_repair;
 use crate::start::security::{open_guard, security_error, start_reloader};
 use crate::start::warnings::{warn_of_other_name, warn_of_setup};
-use crate::start::{directory, restore};
+use crate::start::{directory, next_start, restore};
 use crate::thread_group;
 use quorate_raft::{
     DirectoryId, Endpoint, FETCH_PIPELINE_DEPTH_MAX, Introduction, LogState, NodeId, Outputs, Raft,
@@ -424,12 +425,18 @@ impl Node {
         let now = clock.read();
         let mut ring = placement.open_raft_ring()?;
         let _ = waker.set(ring.waker());
+        let own_problem = OwnProblem::new(self.shared.problems.clone(), clock, self.config.node_id);
         let background = Background::spawn(
             self.config.topic_dir(),
             self.voter_ids(),
             Arc::clone(&self.shared.background),
             ring.waker(),
             Some(Arc::clone(&self.guard)),
+            next_start::checker(
+                self.config.clone(),
+                Arc::clone(&self.guard),
+                own_problem.clone(),
+            ),
         )
         .map_err(ServerError::os("start the background threads"))?;
 
@@ -520,6 +527,7 @@ impl Node {
         if let Some(link) = link {
             link.durable
                 .get_or_init(|| Arc::clone(background.durable()));
+            link.own_problem.get_or_init(|| own_problem);
             link.peer_pages.get_or_init(|| controllers.http_pages());
         }
         let problems = &self.shared.problems;

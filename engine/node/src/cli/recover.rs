@@ -66,7 +66,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         .dirs
         .iter()
         .map(|dir| dir.join(DIFFERS_FILE))
-        .find(|file| file.exists())
+        .find(|file| file.symlink_metadata().is_ok())
     {
         return Err(Failure::Refused(format!(
             "{} marks this node's state as wrong. Give another directory. If there is none, remove \
@@ -264,7 +264,7 @@ fn read(
         finish_swap(&log_dir)?;
         print_line(format_args!("completed an interrupted run in {dir}"))?;
     }
-    let remains = Remains::read(&log_dir, DirectoryId(meta.directory_id));
+    let remains = Remains::read_any_copy(&log_dir, DirectoryId(meta.directory_id));
     if let Err(RecoveryError::Corrupt { .. }) = remains {
         print_line(format_args!(
             "{} is damaged. Do not format it while the quorum has no majority. {AFTER_DAMAGE}",
@@ -272,6 +272,15 @@ fn read(
         ))?;
     }
     let remains = remains?;
+    if remains.is_live_copy {
+        print_line(format_args!(
+            "{} looks like a copy of a running node. Its records before offset {} are kept, which \
+             include all from before the copy began. If it is no copy, its disk has lost the later \
+             records, and another voter may still have them",
+            dir.display(),
+            remains.survivor.log_end
+        ))?;
+    }
     for file in &remains.damaged {
         print_line(format_args!(
             "{} is damaged. It has no records, so it is left out",

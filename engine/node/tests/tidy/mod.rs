@@ -60,6 +60,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "loops",
             "link",
             "durable",
+            "own_problem",
             "machine",
             "process",
             "thread_group",

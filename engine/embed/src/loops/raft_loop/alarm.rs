@@ -38,7 +38,9 @@ pub(super) struct Alarm {
 impl Alarm {
     /// Creates the alarm state, and raises the alarm again if its file exists from a previous run.
     pub(super) fn resume(dir: &Path, agent: &mut Agent) -> Self {
-        if let Ok(bytes) = fs::read(dir.join(ALARM_FILE)) {
+        if dir.join(ALARM_FILE).symlink_metadata().is_ok() {
+            // An unreadable file raises the alarm too.
+            let bytes = fs::read(dir.join(ALARM_FILE)).unwrap_or_default();
             let text = String::from_utf8_lossy(&bytes);
             let offset = text.split_whitespace().find_map(|word| word.parse().ok());
             agent.resume_alarm(Offset(offset.unwrap_or(0)));

@@ -50,9 +50,12 @@ pub(in crate::cli) struct RecoverArgs {
 /// Returns the directory with the node's own files, which `quorate-etcd` may keep below `dir`.
 fn engine_directory(dir: PathBuf) -> PathBuf {
     let of_etcd_member = dir.join("member/wal");
-    match of_etcd_member.join("first-flags.json").exists() {
-        true => of_etcd_member,
-        false => dir,
+    // If the directory cannot be searched, the command reports that when it reads the files.
+    let has_flags = of_etcd_member.join("first-flags.json").try_exists();
+    if has_flags.unwrap_or_else(|_| dir.join("member").is_dir()) {
+        of_etcd_member
+    } else {
+        dir
     }
 }
 

@@ -87,6 +87,9 @@ fn exclusion_reason(
             _ => "does not count, because it has only a snapshot, as an emptied voter may",
         });
     }
+    if one.remains.is_live_copy {
+        return Some("does not count, because its last records are missing");
+    }
     let is_identity = |file: &PathBuf| file.ends_with("quorate-log");
     if one.remains.damaged.iter().any(is_identity) {
         return Some("does not count, because nothing proves where its log ends");
