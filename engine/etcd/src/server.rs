@@ -17,6 +17,7 @@ mod backups;
 mod budget;
 mod call;
 mod call_metrics;
+mod certificate_days;
 mod dry_run;
 mod effects;
 pub mod handshake;

@@ -23,6 +23,7 @@ mod node;
 mod notices;
 mod peer_tls;
 mod ports;
+mod problems;
 mod rules;
 mod self_signed;
 mod settings;
@@ -202,6 +203,12 @@ async fn serve(
         is_forced: is_forced || is_copy,
         follows_update: cluster.follows_update(),
     };
+    let start_files = problems::StartFiles {
+        dir: dir.clone(),
+        layout,
+        client_tls: settings.tls.clone(),
+        peer_tls: setup.peers.files.clone(),
+    };
     let (machine, config) = (Machine::default(), setup.config.clone());
     let node = node::start(dir, layout, &cluster, setup, machine.clone())?;
     outdate_copies(dir, layout, true);
@@ -219,6 +226,7 @@ async fn serve(
         place,
     ));
     let _background_tasks = background::start(&member, settings.retention);
+    let _file_checks = start_files.watch(Arc::clone(&member));
     let server = Server::new(Arc::clone(&member), connections_max as u32);
     let mut listeners: JoinSet<_> = ports
         .into_iter()

@@ -101,6 +101,7 @@ impl Acceptor {
                 files.rules().map(|new| parts.rules = new),
             ];
             followed.current.send_replace(build(&parts)?);
+            super::certificate_days::on_loaded(&parts);
             results.into_iter().collect()
         })?;
         Ok(acceptor)

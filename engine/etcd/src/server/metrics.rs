@@ -1,7 +1,7 @@
 //! The Prometheus `/metrics` endpoint. A metric uses etcd's name if etcd has an equivalent.
 
 use super::member::Member;
-use super::{call_metrics, round_trips, socket};
+use super::{call_metrics, certificate_days, round_trips, socket};
 use crate::api::messages::VERSION;
 use quorate_engine::Pending;
 use rustix::process::{Resource, getrlimit};
@@ -191,6 +191,18 @@ fn write_engine(text: &mut Text, page: &str) {
     page.lines()
         .filter(|line| starts.iter().any(|start| line.starts_with(start)))
         .for_each(|line| text.line(line));
+    for name in ["quorate_problem", "quorate_certificate_days"] {
+        text.family("gauge", name);
+        let start = format!("{name}{{");
+        page.lines()
+            .filter(|line| line.starts_with(&start))
+            .for_each(|line| text.line(line));
+    }
+    if let Some(days) = certificate_days::left() {
+        text.line(format_args!(
+            "quorate_certificate_days{{listener=\"CLIENT\"}} {days}"
+        ));
+    }
     for [theirs, ours, kind, help] in RENAMED {
         let samples = page.lines().filter_map(|line| line.strip_prefix(theirs));
         for (index, rest) in samples.enumerate() {

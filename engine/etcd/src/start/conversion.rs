@@ -8,7 +8,7 @@
 //! 3. `member` has been moved aside. The first start continues as after `quorate-etcd restore`.
 
 use super::directory::{
-    self, BACKUP, FIRST_FLAGS, FirstFlags, INITIAL_MEMBERS, RESTORING, sync_dir,
+    self, BACKUP, FIRST_FLAGS, FirstFlags, INITIAL_MEMBERS, RESTORING, WITNESS, sync_dir,
 };
 use super::layout::{self, DATABASE, ENGINE_LOG, ENGINE_META, Layout, MEMBER};
 use super::member_folder::{self, Owner};
@@ -37,7 +37,8 @@ pub struct Found {
 /// stored settings. `wal_dir` is the value of `--wal-dir`.
 pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
     layout::check_depth(dir)?;
-    if ["snap", "wal"].iter().any(|name| dir.join(name).exists()) {
+    layout::check_readable(dir)?;
+    if is_of_etcd_2(dir, wal_dir)? {
         return Err(refusal(dir, "it uses the etcd 2 directory layout"));
     }
     if dir.join(RESTORING).exists() {
@@ -92,6 +93,36 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
         is_first_start,
         layout,
     })
+}
+
+/// Returns whether the only data in `dir` is that of etcd 2, which has no `member` directory.
+fn is_of_etcd_2(dir: &Path, wal_dir: Option<&Path>) -> Result<bool, String> {
+    let is_in_use = member_folder::owner(dir)? != Owner::Nobody
+        || Layout::Flat.has_data(dir)
+        || [BACKUP, INITIAL_MEMBERS, WITNESS]
+            .iter()
+            .any(|name| dir.join(name).exists());
+    if is_in_use {
+        return Ok(false);
+    }
+    let has_files = |kind: &str| {
+        let path = dir.join(kind);
+        if !path.is_dir() {
+            return Ok(false);
+        }
+        let entries = path
+            .read_dir()
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        Ok::<_, String>(
+            entries
+                .flatten()
+                .any(|entry| entry.path().extension().is_some_and(|end| end == kind)),
+        )
+    };
+    let is_wal_of_flag = !dir.join("snap").exists()
+        && wal_dir
+            .is_some_and(|flag| flag.canonicalize().ok() == dir.join("wal").canonicalize().ok());
+    Ok(has_files("snap")? || !is_wal_of_flag && has_files("wal")?)
 }
 
 /// Moves aside a partial log left by a crash while restoring a backup, so that the restore can

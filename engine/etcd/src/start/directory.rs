@@ -90,6 +90,19 @@ pub fn read_flags(path: &Path) -> Result<Option<FirstFlags>, String> {
     }
 }
 
+/// Reads a text file. Returns `None` only if it does not exist.
+pub fn read_if_any(path: &Path) -> Result<Option<String>, String> {
+    use io::ErrorKind::{NotADirectory, NotFound};
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
+        Err(error) => Err(format!(
+            "cannot read {}: {error}. Check the owner and mode of the file and its directories",
+            path.display()
+        )),
+    }
+}
+
 /// Creates `dir` and its parents with mode 0700, so that only the owner can read the data.
 pub fn create(dir: &Path) -> Result<(), String> {
     DirBuilder::new()

@@ -1,7 +1,7 @@
 //! Where a member keeps its files inside the data directory, and how it moves them.
 //!
 //! From state version 3 on, all data is in `member/wal`, so that a copy of `member` is a backup and
-//! its removal is a wipe, as with etcd. `member/snap/db` is a directory, on which etcd fails.
+//! its removal is a wipe, as with etcd. `member/snap/.touch` is a directory, on which etcd fails.
 //! Release 0.4.0 takes such a data directory for one of etcd. Neither changes anything in it.
 //!
 //! Earlier versions keep the data directly in the data directory, where older releases expect it.
@@ -17,6 +17,9 @@ use std::path::{Path, PathBuf};
 
 pub const MEMBER: &str = "member";
 pub const DATABASE: &str = "member/snap/db";
+/// The file that etcd writes to test its permissions, before it creates its database. A directory
+/// of this name keeps etcd out, and leaves no [`DATABASE`] that a backup job could copy.
+pub const ETCD_BARRIER: &str = "member/snap/.touch";
 /// The engine's metadata file, whose presence means that the log has been initialized.
 pub const ENGINE_META: &str = "meta.properties";
 pub const ENGINE_LOG: &str = "__cluster_metadata-0";
@@ -74,8 +77,13 @@ impl Layout {
         if self == Self::Flat {
             return directory::create(dir);
         }
+        // Release 0.5.0 has a directory in the place of the database. Renaming it needs no space.
+        let old_barrier = dir.join(DATABASE);
+        if old_barrier.is_dir() && !dir.join(ETCD_BARRIER).exists() {
+            let _ = fs::rename(&old_barrier, dir.join(ETCD_BARRIER));
+        }
         let notes = [
-            dir.join(DATABASE).join(NOTE_FILE),
+            dir.join(ETCD_BARRIER).join(NOTE_FILE),
             self.files(dir).join(WAL_FILE),
         ];
         for path in notes.iter().filter(|path| !path.exists()) {
@@ -87,6 +95,9 @@ impl Layout {
                 .try_for_each(sync_dir)
                 .map_err(|error| format!("cannot write {}: {error}", parent.display()))?;
         }
+        // Both exist after a rollback to that release.
+        let _ = fs::remove_file(old_barrier.join(NOTE_FILE));
+        let _ = fs::remove_dir(old_barrier);
         Ok(())
     }
 
@@ -150,6 +161,15 @@ fn unless_gone(result: io::Result<()>) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
     }
+}
+
+/// Fails if a file that decides what `dir` holds cannot be read. If it counted as missing, the
+/// member would take its own data for a copy, or for that of etcd.
+pub fn check_readable(dir: &Path) -> Result<(), String> {
+    if directory::read_if_any(&Layout::Nested.files(dir).join(FIRST_FLAGS))?.is_some() {
+        directory::read_if_any(&dir.join(WITNESS))?;
+    }
+    Ok(())
 }
 
 /// Fails if a nested `member` directory was copied to the wrong level, or is named as `dir` itself.

@@ -5,7 +5,7 @@
 //! makes etcd fail before it writes anything.
 
 use super::directory::{self, Mark, sync_dir};
-use super::layout::{DATABASE, Layout, MEMBER};
+use super::layout::{DATABASE, ETCD_BARRIER, Layout, MEMBER};
 use crate::server::member::{Member, random_id};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -44,6 +44,7 @@ pub fn owner(dir: &Path) -> Result<Owner, String> {
         Err(error) => Err(format!("cannot read {}: {error}", member.display())),
         Ok(None) => Ok(Owner::Nobody),
         Ok(_) if Layout::Nested.has_data(dir) || dir.join(DATABASE).is_dir() => Ok(Owner::Quorate),
+        Ok(_) if dir.join(ETCD_BARRIER).is_dir() => Ok(Owner::Quorate),
         // A first start may have been killed while it created the directories.
         Ok(_) if is_bare(&member) => Ok(Owner::Nobody),
         Ok(_) if member.join("snap").is_file() => Ok(Owner::Placeholder),

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::flags::Flags;
 use super::layout::Layout;
-use super::{directory, peer_tls, ports};
+use super::{directory, peer_tls, ports, problems};
 use crate::state::machine::Machine;
 use quorate_engine::{Config, Node};
 use std::error::Error;
@@ -96,8 +96,9 @@ pub fn start(
         (false, _) => config,
     };
     layout.create(dir)?;
-    let node = Node::start(config, machine)
-        .map_err(|error| peers.with_real_paths(with_etcd_flag_names(&error.to_string())))?;
+    problems::note_empty_start(dir, &files, cluster)?;
+    let node =
+        Node::start(config, machine).map_err(|error| with_etcd_flag_names(&error.to_string()))?;
     peers.save_certificate();
     if cluster.is_first_start {
         directory::note_start(dir, &files, &cluster.first)?;
@@ -113,6 +114,7 @@ pub fn start(
 fn with_etcd_flag_names(message: &str) -> String {
     let message = message.replace(DAMAGE_ADVICE, &format!("{DAMAGE_ADVICE}. {MIXED_COPY}"));
     let message = message.replace("Config::format_if_empty", "an empty directory");
+    let message = message.replace("`quorate recover` or Config::", "Config::");
     let message = message.replace("Config::recover_alone", "--force-new-cluster");
     let message = message.replace("Config::assume_stopped", "--assume-stopped");
     let parts = message.split(ANY_FILE_SYSTEM);

@@ -14,14 +14,18 @@ use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
 
+/// The longest name that Linux allows for an in-memory file.
+const NAME_BYTES_MAX: usize = 249;
+
+pub type LoadIdentity = fn(&Files) -> Result<Arc<CertifiedKey>, String>;
+
 #[derive(Default)]
 pub struct Peers {
     /// Whether the peer port requires a client certificate.
     pub need_certificate: bool,
     self_signed: Option<SelfSigned>,
-    /// The path of each in-memory key store, paired with the path of the certificate file it was
-    /// built from.
-    key_stores: Vec<(String, String)>,
+    /// The files that the next start needs, each with the function that loads its certificate.
+    pub files: Vec<(Files, LoadIdentity)>,
 }
 
 /// Validates the peer TLS flags and files, and applies them to `config`. Writes nothing to disk.
@@ -77,25 +81,23 @@ impl Peers {
         self.self_signed.iter().for_each(SelfSigned::save);
     }
 
-    /// Replaces the paths of in-memory key stores in an engine message with the operator's
-    /// certificate paths.
-    pub fn with_real_paths(&self, message: String) -> String {
-        // Replace in reverse order, because an earlier path may be a prefix of a later one.
-        let stores = self.key_stores.iter().rev();
-        stores.fold(message, |text, (joined, real)| text.replace(joined, real))
-    }
-
     /// Combines a certificate and its key into the single file that the engine expects, and returns
     /// its path. The file exists only in memory, and is updated when the originals change.
     fn join_in_memory(
         &mut self,
         files: Files,
-        check: fn(&Files) -> Result<Arc<CertifiedKey>, String>,
+        check: LoadIdentity,
     ) -> Result<String, Box<dyn Error>> {
-        let file = File::from(memfd_create("peer certificate", MemfdFlags::CLOEXEC)?);
+        // The engine's messages show this name.
+        let name = if files.cert.len() <= NAME_BYTES_MAX {
+            &files.cert
+        } else {
+            "the peer certificate"
+        };
+        let file = File::from(memfd_create(name, MemfdFlags::CLOEXEC)?);
         let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
         let joined = path();
-        self.key_stores.push((joined.clone(), files.cert.clone()));
+        self.files.push((files.clone(), check));
         files.follow(move |files| {
             check(files)?;
             let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];

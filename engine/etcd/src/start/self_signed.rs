@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeSet;
-use std::fs::{self, Permissions};
+use std::fs::Permissions;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -45,8 +45,9 @@ impl SelfSigned {
     ) -> Result<Self, String> {
         let years = flags.get("self-signed-cert-validity")?.unwrap_or(1_u32);
         let dir = data_dir.join("fixtures").join(side);
-        let read = |name| fs::read_to_string(dir.join(name)).ok();
-        let stored = read("cert.pem").zip(read("key.pem"));
+        // Clients may have pinned the certificate, so an unreadable one is not replaced.
+        let read = |name| directory::read_if_any(&dir.join(name));
+        let stored = read("cert.pem")?.zip(read("key.pem")?);
         if let Some(stored) = stored.and_then(|pair| Self::if_valid(pair, &dir, false)) {
             return Ok(stored);
         }

@@ -91,6 +91,7 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
         roster: roster.unwrap_or_default(),
         ..Store::default()
     };
+    check((0..1 << 60).contains(&store.cluster.bump.unwrap_or(0)))?;
     while let Some(lease) = read::<Lease>(input)? {
         store.leases.insert(lease.id, lease);
     }

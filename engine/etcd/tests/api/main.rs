@@ -31,6 +31,7 @@ mod metrics;
 mod model;
 mod moving;
 mod returning;
+mod runbooks;
 mod starts;
 mod state;
 mod tls;
