@@ -12,7 +12,8 @@
 //!   With only two voters, no leader can be elected without the new directory, so the remaining
 //!   voter accepts it as soon as the old process has been silent for long enough.
 //! - **A different start id** with the same directory is an ordinary restart if the previous
-//!   process is gone. While that process is alive, the new one is refused as a copy.
+//!   process is gone. While that process is alive, the new one is refused as a copy. If the two
+//!   provably run together, the refusal is final (see `clones`).
 //!
 //! A replacement waits for the other voters to be in sync because the new directory has neither the
 //! records nor the vote of the old one.
@@ -34,6 +35,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod bootstrap;
+pub(crate) mod clones;
 pub(crate) mod gap;
 pub(crate) mod gap_clock;
 pub(crate) mod history;
@@ -235,6 +237,12 @@ pub(crate) struct Identities {
     /// voter's connection is reported closed, because that report has no timestamp.
     pub(crate) latest: Instant,
     pub(crate) refused: Vec<RefusedPeer>,
+    /// The processes that are, or may be, clones of other voters.
+    pub(crate) suspects: Vec<clones::Suspect>,
+    /// Whether the leader has refused this process as a clone.
+    pub(crate) is_clone: bool,
+    /// The latest epoch in which this replica is known to have led, or followed a leader.
+    pub(crate) leader_epoch: Epoch,
 }
 
 impl Identities {
@@ -245,6 +253,7 @@ impl Identities {
         directory_id: DirectoryId,
         start: u64,
     ) {
+        self.clear_suspect(ReplicaKey { id, directory_id }, start);
         let held = self.held.entry(id);
         let holder = Holder {
             id,
@@ -370,6 +379,11 @@ impl Raft {
             leads_since: now,
             latest: now,
             refused: Vec::new(),
+            suspects: Vec::new(),
+            is_clone: false,
+            leader_epoch: self
+                .leader_id()
+                .map_or(self.log.last_epoch(), |_| self.epoch()),
         });
         self.forget_holders_as_observer();
         self.start_discovery(now);
@@ -394,7 +408,14 @@ impl Raft {
     ) {
         if let Some((reason, replica)) = self.why_refused(now, sender, request, stamp) {
             self.refuse_process(now, reason, replica, sender, out);
-            self.refuse_request(token, request, reason, out);
+            let mut error = reason.error();
+            if let Some(sender) = sender.filter(|_| reason == RefusalReason::CopiedDirectory) {
+                self.suspect(now, sender);
+                if self.must_stop_clone(sender) {
+                    error = ErrorCode::DUPLICATE_VOTER;
+                }
+            }
+            self.refuse_with_error(token, request, error, out);
             self.settle(now, out);
             return;
         }
@@ -508,13 +529,16 @@ impl Raft {
     }
 
     /// Returns the refused processes, with the most recent last. A suspected copy of a data
-    /// directory is included only once it has been refused for a fetch timeout.
+    /// directory is included only once it has been refused for a fetch timeout, or is proven.
     pub fn refused_peers(&self) -> impl Iterator<Item = &RefusedPeer> {
         let refused = self.identities.iter();
         let refused = refused.flat_map(|identities| &identities.refused);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         refused.filter(move |peer| {
+            let identities = self.identities.as_ref();
+            let proven_at = identities.and_then(|all| all.clone_since(peer.replica, peer.start));
             peer.reason != RefusalReason::CopiedDirectory
+                || proven_at.is_some_and(|at| at <= peer.at)
                 || peer.at.ms_since(peer.since) >= fetch_timeout_ms
         })
     }

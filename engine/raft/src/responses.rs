@@ -33,6 +33,7 @@ impl Raft {
             return;
         };
         self.on_voter_reachable(from);
+        self.note_clone_refusal(kind, response);
         if !self.is_trusted(now, from, response, stamp, out) {
             self.requests.failed(now, from, &mut self.rng);
             return;

@@ -1,13 +1,14 @@
 //! Short scripted scenarios that test how a quorum is bootstrapped.
 //!
-//! There are three scenarios: a second quorum that lists a voter of the first by mistake (`names`),
-//! a voter that rejoins with an empty disk (`joiners`), and a backup that is restored twice
-//! (`restores`).
+//! There are four scenarios: a second quorum that lists a voter of the first by mistake (`names`),
+//! a voter that rejoins with an empty disk (`joiners`), a backup that is restored twice
+//! (`restores`), and cloned disks that run beside their originals (`clones`).
 //!
 //! These scenarios involve several quorums or log histories, so the main checkers, which assume a
 //! single log, do not apply. Each scenario runs on its own [`Site`](site::Site), a small simulator
 //! with crashes, message loss and clock skew.
 
+mod clones;
 mod joiners;
 mod names;
 mod restores;
@@ -28,7 +29,21 @@ pub(crate) fn run(
     trace: &mut Trace,
 ) -> Result<(), Violation> {
     let rng = &mut Rng::new(scenario.seed ^ 0xbe61_0000);
-    let plain = Scenario {
+    let plain = plain_scenario(scenario, rng);
+    names::run(&plain, rng, trace)?;
+    stats.misdirected_quorums += 1;
+    joiners::run(&plain, rng, trace)?;
+    stats.emptied_joiners += 1;
+    stats.restores += restores::run(&plain, rng, trace)?;
+    if plain.mutant.is_none() {
+        clones::run(&plain, rng, trace)?;
+    }
+    Ok(())
+}
+
+/// Reduces `scenario` to three voters that format themselves.
+fn plain_scenario(scenario: &Scenario, rng: &mut Rng) -> Scenario {
+    Scenario {
         voters: 3,
         observers: 0,
         bootstrap: false,
@@ -37,13 +52,7 @@ pub(crate) fn run(
         first_command: rng.pick(&[FirstCommand::FixedVoters, FirstCommand::Start]),
         mutant: scenario.mutant.filter(|one| one.is_bootstrap_only()),
         ..scenario.clone()
-    };
-    names::run(&plain, rng, trace)?;
-    stats.misdirected_quorums += 1;
-    joiners::run(&plain, rng, trace)?;
-    stats.emptied_joiners += 1;
-    stats.restores += restores::run(&plain, rng, trace)?;
-    Ok(())
+    }
 }
 
 impl Mutant {

@@ -58,8 +58,8 @@ fn describe(refused: &RefusedPeer, voters: &VoterSet) -> String {
         ),
         RefusalReason::CopiedDirectory => format!(
             "two processes use copies of data directory {its_directory} of voter {id}: \
-             {its_address} is refused, {holder_address} is accepted. Stop one of them and remove \
-             its copy"
+             {its_address} is refused, {holder_address} is accepted. Stop the refused one and \
+             remove its copy"
         ),
         RefusalReason::LostRecords => format!(
             "voter {id} at {its_address} is refused: its log lacks records that it had \

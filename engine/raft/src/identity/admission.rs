@@ -43,7 +43,16 @@ impl Raft {
         reason: RefusalReason,
         out: &mut Outputs,
     ) {
-        let error = reason.error();
+        self.refuse_with_error(token, request, reason.error(), out);
+    }
+
+    pub(crate) fn refuse_with_error(
+        &mut self,
+        token: RequestToken,
+        request: &Request,
+        error: ErrorCode,
+        out: &mut Outputs,
+    ) {
         let mut response = match request {
             Request::Vote(_) => Response::Vote(VoteResponse {
                 error,
@@ -66,7 +75,7 @@ impl Raft {
                 bytes: 0,
             }),
         };
-        if reason == RefusalReason::OtherVoters {
+        if error == RefusalReason::OtherVoters.error() {
             // Hide the leader, so that the sender does not follow it.
             match &mut response {
                 Response::Vote(answer) => answer.leader = Default::default(),
@@ -91,6 +100,9 @@ impl Raft {
         stamp: Option<&Stamp>,
     ) -> Option<(RefusalReason, ReplicaKey)> {
         let identities = self.identities.as_ref()?;
+        if let Some(clone) = sender.filter(|one| self.is_proven_clone(one.replica, one.start)) {
+            return Some((RefusalReason::CopiedDirectory, clone.replica));
+        }
         if self.has_voters_in_log() {
             return self.check_logged_voter(now, sender?, request);
         }
@@ -625,7 +637,9 @@ impl Raft {
         if self.voters().len() > 1 {
             self.join_epoch();
         }
+        let epoch = self.epoch();
         if let Some(identities) = &mut self.identities {
+            identities.leader_epoch = epoch;
             identities.leads_since = now;
         }
     }

@@ -218,6 +218,7 @@ impl Raft {
             }
         };
         if is_news {
+            self.suspect(now, process);
             self.claim(now, replica, process.start, &process.endpoint);
         }
     }
@@ -339,6 +340,7 @@ impl Raft {
             || held.is_some_and(|held| held.holder.directory_id == directory_id);
         has_directory
             && claim.is_alone
+            && !self.is_proven_clone(claim.replica, claim.start)
             && !identities.is_alive(id, now, self.config.fetch_timeout_ms)
             && !self.is_mutant(Mutant::MovedVotersLost)
     }

@@ -47,6 +47,7 @@ fn probe_id(slot: usize) -> NodeId {
 struct Probe {
     endpoint: Endpoint,
     is_pending: bool,
+    sent_at: Instant,
     /// The identity that the process at the probed address has sent since the last request, if any.
     process: Option<Introduction>,
 }
@@ -96,12 +97,10 @@ impl Raft {
     }
 
     /// Schedules a probe of a leader that uses this replica's node id, so that the leader learns of
-    /// the conflict.
-    fn probe_duplicate_leader(&mut self, now: Instant) {
-        let listed = self
-            .voters()
-            .get(self.local_id())
-            .map(|voter| voter.endpoint.clone());
+    /// the conflict. `announced` is that leader's address according to another node.
+    fn probe_duplicate_leader(&mut self, now: Instant, announced: Option<&Endpoint>) {
+        let own = self.voters().get(self.local_id());
+        let listed = announced.or(own.map(|voter| &voter.endpoint)).cloned();
         if let Some(endpoint) = listed.filter(|listed| *listed != self.config.local_endpoint) {
             self.on_address_hint(now, FIRST_PROBE, endpoint);
         }
@@ -127,6 +126,7 @@ impl Raft {
         let hints = &mut self.discovery.hints;
         hints.retain(|(_, at)| now.ms_since(*at) < memory_ms);
         let mut wanted = self.addresses_to_check(now);
+        wanted.extend(self.addresses_of_originals(now));
         if self.is_searching(now) {
             wanted.extend(self.known_addresses());
         }
@@ -184,6 +184,7 @@ impl Raft {
         let probe = Probe {
             endpoint: endpoint.clone(),
             is_pending: true,
+            sent_at: now,
             process: None,
         };
         match probes.get_mut(slot) {
@@ -252,6 +253,9 @@ impl Raft {
         let is_of_quorum = [
             ErrorCode::FENCED_LEADER_EPOCH,
             ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            // A refused clone must still find the leader, which makes it stop.
+            ErrorCode::INVALID_VOTER_KEY,
+            ErrorCode::DUPLICATE_VOTER,
         ];
         let Some(probe) = self
             .probe_of(peer)
@@ -261,6 +265,14 @@ impl Raft {
         };
         probe.is_pending = false;
         let (endpoint, process) = (probe.endpoint.clone(), probe.process.take());
+        let sent_at = probe.sent_at;
+        if let Some(process) = &process {
+            // A clone may name the leader of a quorum of clones.
+            if self.is_proven_clone(process.replica, process.start) {
+                return;
+            }
+            self.on_process_alive(now, process, sent_at);
+        }
         let found = process.as_ref().map_or(Found::Unnamed, |process| {
             self.note_address(now, process);
             Found::Process(process.replica, process.start)
@@ -272,7 +284,7 @@ impl Raft {
             return;
         };
         if leader_id == self.local_id() {
-            self.probe_duplicate_leader(now);
+            self.probe_duplicate_leader(now, info.endpoint.as_ref());
         }
         if !self.is_of_this_epoch(now, peer, info, stamp, out) {
             return;

@@ -95,6 +95,9 @@ impl Raft {
         reason: &'static str,
         out: &mut Outputs,
     ) {
+        if let Some(identities) = &mut self.identities {
+            identities.leader_epoch = epoch;
+        }
         assert_ne!(leader_id, self.local_id(), "a replica followed itself");
         let voted = (epoch == self.epoch())
             .then_some(self.election().voted)
@@ -285,6 +288,7 @@ impl Raft {
         // not elect it. So it waits until it is accepted or the leader is gone.
         let is_not_accepted = [
             ErrorCode::INVALID_VOTER_KEY,
+            ErrorCode::DUPLICATE_VOTER,
             ErrorCode::INCONSISTENT_VOTER_SET,
         ];
         if is_not_accepted.contains(&error) {

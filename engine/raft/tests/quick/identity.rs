@@ -341,3 +341,68 @@ fn start_has_the_holder_of_a_former_voter_removed_from_the_disk() {
         assert_eq!(replica.raft.holders_version() > stored, must_store);
     }
 }
+
+/// Lets `process` respond to the probes that are due.
+fn answer_probes(replica: &mut Replica, process: &Introduction) {
+    replica.elapse(100);
+    let response = Response::Fetch(FetchResponse {
+        error: ErrorCode::FENCED_LEADER_EPOCH,
+        ..fetched(1, 2, None)
+    });
+    for output in std::mem::take(&mut replica.done) {
+        if let Output::Send { to, id, .. } = output
+            && is_probe(to.id)
+        {
+            replica.act(|raft, now, out| {
+                raft.on_introduced(now, to.id, process);
+                raft.on_response(now, to.id, id, &response, &[], out);
+            });
+        }
+    }
+}
+
+#[test]
+fn only_a_response_to_a_later_probe_makes_a_second_process_a_clone() {
+    let first = rightful(2);
+    let second = process(2, 2, 8);
+    for (is_probe_later, responder, expected) in [
+        (true, Some(&first), ErrorCode::DUPLICATE_VOTER),
+        (false, Some(&first), ErrorCode::NONE),
+        (true, Some(&second), ErrorCode::NONE),
+        (true, None, ErrorCode::NONE),
+    ] {
+        let mut leader = leader();
+        fetch(&mut leader, &first, 4);
+        if !is_probe_later {
+            // An earlier process causes the probe.
+            fetch(&mut leader, &process(2, 2, 7), 4);
+            leader.elapse(100);
+        }
+        assert_eq!(fetch(&mut leader, &second, 4), ErrorCode::INVALID_VOTER_KEY);
+        // A request may have been delayed, so it proves nothing.
+        fetch(&mut leader, &first, 4);
+        if let Some(responder) = responder {
+            answer_probes(&mut leader, responder);
+        }
+        leader.act(|raft, now, _| raft.on_sender_left(now, &first));
+        leader.elapse(100);
+        assert_eq!(fetch(&mut leader, &second, 4), expected);
+        if expected == ErrorCode::DUPLICATE_VOTER {
+            assert_eq!(fetch(&mut leader, &process(2, 2, 9), 4), ErrorCode::NONE);
+        }
+    }
+}
+
+#[test]
+fn leader_of_an_earlier_epoch_cannot_stop_a_process_as_a_clone() {
+    for (epoch, is_clone) in [(1, false), (2, true)] {
+        let mut follower = Replica::voter(2, Some(3), 3);
+        follower.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
+        let response = FetchResponse {
+            error: ErrorCode::DUPLICATE_VOTER,
+            ..fetched(3, epoch, None)
+        };
+        follower.answer_fetch(3, response, &[]);
+        assert_eq!(follower.raft.is_clone(), is_clone);
+    }
+}

@@ -32,6 +32,8 @@ pub(super) struct Host {
     pub(super) should_run: bool,
     /// Whether all messages to and from the node are dropped.
     pub(super) is_cut_off: bool,
+    /// Whether the node has marked its directory as a clone, and so does not start again.
+    pub(super) is_clone: bool,
     pub(super) is_disk_busy: bool,
     /// The time of the node's next timer-driven iteration.
     pub(super) wakes_at: Nanos,
@@ -83,6 +85,8 @@ pub(super) struct Site<'a> {
     pub(super) crashes_per_mille: u64,
     /// Whether the hosts' wall clocks are skewed, normally by up to 2 s.
     pub(super) has_skew: bool,
+    /// Whether to inject the bug that a clone keeps running, and starts again.
+    pub(super) ignores_clone_markers: bool,
 }
 
 impl<'a> Site<'a> {
@@ -99,6 +103,7 @@ impl<'a> Site<'a> {
             committed: BTreeMap::new(),
             crashes_per_mille: 0,
             has_skew: rng.chance(500),
+            ignores_clone_markers: false,
             rng: rng.fork(),
         }
     }
@@ -116,6 +121,7 @@ impl<'a> Site<'a> {
             quorum,
             should_run: false,
             is_cut_off: false,
+            is_clone: false,
             is_disk_busy: false,
             wakes_at: 0,
             append_at: 0,
@@ -209,6 +215,7 @@ impl<'a> Site<'a> {
         let is_running = self.hosts[host].node.running.is_some();
         match step {
             Step::Start if is_running || !self.hosts[host].should_run => Ok(()),
+            Step::Start if self.hosts[host].is_clone && !self.ignores_clone_markers => Ok(()),
             Step::Start => self.start(host),
             Step::Request(requester, ..) if !is_running => {
                 self.send_back(

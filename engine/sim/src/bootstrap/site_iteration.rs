@@ -30,7 +30,9 @@ impl Site<'_> {
         let (now, incarnation) = (node.clocks(self.now), node.incarnation);
         let mut running = node.running.take().expect("it runs");
         self.take_input(host, &mut running, now, step);
-        if self.hosts[host].node.disk.is_crashed() {
+        let is_clone = running.member.replica.raft().is_clone();
+        self.hosts[host].is_clone |= is_clone;
+        if self.hosts[host].node.disk.is_crashed() || is_clone && !self.ignores_clone_markers {
             self.crash(host);
             return Ok(());
         }

@@ -94,6 +94,11 @@ impl World {
         // A mutant must be detected by the checkers, not by internal assertions.
         if self.scenario.mutant.is_none() {
             running.member.replica.raft().check_invariants();
+            let is_clone = running.member.replica.raft().is_clone();
+            assert!(
+                !is_clone || self.is_stray(node),
+                "a real node is taken for a clone"
+            );
         }
         self.check_leadership(node, running)?;
         if is_full {

@@ -1,0 +1,186 @@
+//! Proves that two processes run on copies of one voter's directory, and stops one of them.
+//!
+//! A second process with a voter's directory id is usually that voter after a restart. An open
+//! connection of the first process proves nothing, because it may be half-open, and neither does a
+//! message, which may have been delayed. So a replica that hears from a second process *then* sends
+//! a probe to the voter's address. If the accepted process responds, the two have run at the same
+//! time. A directory is locked by its process, so there are two directories.
+//!
+//! The second process is then a *clone*, even if its directory is the older one. The replica keeps
+//! refusing it while the accepted process is down.
+//!
+//! A restarted clone has a new start id, and shares all other ids with its original. So only the
+//! clone itself can remember what it is. The leader responds to it with `DUPLICATE_VOTER`, and the
+//! clone's driver records that in the directory and stops (see [`Raft::is_clone`]).
+//!
+//! Two rules keep both processes from being stopped, one by each of two leaders:
+//!
+//! - A leader sends that error only if the accepted process has fetched in its epoch, or if the
+//!   leader is that process itself.
+//! - A process ignores the error once it has had a leader in a later epoch. Its own epoch does not
+//!   count, because the clone of a leader raises that without an election.
+
+use crate::error_code::ErrorCode;
+use crate::identity::{Identities, Introduction, are_on_other_disks};
+use crate::message::Response;
+use crate::mutant::Mutant;
+use crate::raft::{Raft, State};
+use crate::requests::RequestKind;
+use crate::types::{Endpoint, Instant, ReplicaKey};
+use alloc::vec::Vec;
+
+/// The maximum number of suspected and proven clones that are remembered.
+const SUSPECTS_MAX: usize = 32;
+
+/// A process that has a voter's directory id, but was not the accepted process when it was heard.
+#[derive(Debug)]
+pub(crate) struct Suspect {
+    replica: ReplicaKey,
+    start: u64,
+    first_heard_at: Instant,
+    heard_at: Instant,
+    /// The time at which the accepted process was found to run as well.
+    proven_at: Option<Instant>,
+}
+
+impl Introduction {
+    /// Returns whether this process runs on the directory of `replica` or on a copy of it. `start`
+    /// is the start id of any process of that directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shares_directory_with(&self, replica: ReplicaKey, start: u64) -> bool {
+        self.replica == replica && !are_on_other_disks(self.start, start)
+    }
+}
+
+impl Identities {
+    /// Returns the start id of the process that is accepted for the directory of `replica`.
+    fn accepted_start(&self, replica: ReplicaKey) -> Option<u64> {
+        let holder = self.held.get(&replica.id)?.holder;
+        (holder.directory_id == replica.directory_id && holder.start != 0).then_some(holder.start)
+    }
+
+    /// Returns the time at which a process was proven to be a clone, if it was.
+    pub(crate) fn clone_since(&self, replica: ReplicaKey, start: u64) -> Option<Instant> {
+        let mut suspects = self.suspects.iter();
+        let suspect = suspects.find(|one| one.replica == replica && one.start == start)?;
+        suspect.proven_at
+    }
+
+    /// Ends the suspicion against a process that has become the accepted one.
+    pub(crate) fn clear_suspect(&mut self, replica: ReplicaKey, start: u64) {
+        self.suspects
+            .retain(|one| one.replica != replica || one.start != start);
+    }
+}
+
+impl Raft {
+    /// Returns whether the leader has proven that it accepts another running process with a copy of
+    /// this directory. The driver must then mark the directory durably, and stop.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_clone(&self) -> bool {
+        self.identities.as_ref().is_some_and(|own| own.is_clone)
+    }
+
+    pub(crate) fn is_proven_clone(&self, replica: ReplicaKey, start: u64) -> bool {
+        let identities = self.identities.as_ref();
+        identities.is_some_and(|known| known.clone_since(replica, start).is_some())
+    }
+
+    /// Schedules a probe of the accepted process, if `process` is another one of its directory.
+    pub(crate) fn suspect(&mut self, now: Instant, process: &Introduction) {
+        let Introduction { replica, start, .. } = *process;
+        if self.is_mutant(Mutant::CopyHeard) {
+            return;
+        }
+        let Some(identities) = &mut self.identities else {
+            return;
+        };
+        let is_second =
+            |accepted| accepted != start && process.shares_directory_with(replica, accepted);
+        if !identities.accepted_start(replica).is_some_and(is_second) {
+            return;
+        }
+        let suspects = &mut identities.suspects;
+        let is_known = |one: &&mut Suspect| one.replica == replica && one.start == start;
+        if let Some(known) = suspects.iter_mut().find(is_known) {
+            known.heard_at = now;
+            return;
+        }
+        suspects.sort_by_key(|one| core::cmp::Reverse(one.heard_at));
+        suspects.truncate(SUSPECTS_MAX - 1);
+        suspects.push(Suspect {
+            replica,
+            start,
+            first_heard_at: now,
+            heard_at: now,
+            proven_at: None,
+        });
+        // An ordinary restart is usually accepted before the next round, and then costs no probe.
+        if self.address_of(replica.id) != Some(&process.endpoint) {
+            self.hurry_discovery(now);
+        }
+    }
+
+    /// Returns the addresses of the voters that may have a clone.
+    pub(crate) fn addresses_of_originals(&self, now: Instant) -> Vec<Endpoint> {
+        let suspects = self.identities.iter().flat_map(|known| &known.suspects);
+        suspects
+            .filter(|one| one.proven_at.is_none())
+            .filter(|one| now.ms_since(one.heard_at) < self.config.fetch_timeout_ms)
+            .filter_map(|one| self.address_of(one.replica.id).cloned())
+            .collect()
+    }
+
+    /// Records that `process` has responded to a probe that was sent at `asked_at`.
+    pub(crate) fn on_process_alive(
+        &mut self,
+        now: Instant,
+        process: &Introduction,
+        asked_at: Instant,
+    ) {
+        if let Some(identities) = &mut self.identities
+            && identities.accepted_start(process.replica) == Some(process.start)
+        {
+            for suspect in &mut identities.suspects {
+                if suspect.replica == process.replica && suspect.first_heard_at < asked_at {
+                    suspect.proven_at.get_or_insert(now);
+                }
+            }
+        }
+    }
+
+    /// Returns whether this replica must make the refused `process` stop as a clone.
+    pub(crate) fn must_stop_clone(&self, process: &Introduction) -> bool {
+        let (State::Leader(leader), Some(identities)) = (&self.state, &self.identities) else {
+            return false;
+        };
+        if process.shares_directory_with(identities.own.replica, identities.own.start) {
+            return process.start != identities.own.start;
+        }
+        let progress = leader.voters.get(&process.replica.id);
+        let accepted = identities.accepted_start(process.replica);
+        self.is_proven_clone(process.replica, process.start)
+            && progress.is_some_and(|progress| Some(progress.start) == accepted)
+    }
+
+    /// Records whether the response to an outstanding request says that this process is a clone.
+    #[inline]
+    pub(crate) fn note_clone_refusal(&mut self, kind: RequestKind, response: &Response) {
+        let Response::Fetch(fetch) = response else {
+            return;
+        };
+        if fetch.error != ErrorCode::DUPLICATE_VOTER {
+            return;
+        }
+        // A probe may reach the leader of a quorum of clones, which has no say here. But a clone of
+        // the leader follows no node, so it sends only probes.
+        let is_heeded = !matches!(self.state, State::Leader(_))
+            && (kind == RequestKind::Fetch || fetch.leader.leader_id == Some(self.local_id()));
+        if let Some(identities) = &mut self.identities {
+            identities.is_clone |= is_heeded && fetch.leader.epoch >= identities.leader_epoch;
+        }
+    }
+}
