@@ -4,6 +4,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod clone_marker;
 mod durable;
 mod embedded;
 mod link;

@@ -4,6 +4,7 @@ pub(crate) mod directory;
 pub(crate) mod error;
 pub mod flush_probe;
 mod next_start;
+mod old_address;
 mod opened;
 mod other_quorum;
 mod placement;

@@ -483,6 +483,9 @@ impl RaftLoop {
             }
         }
         self.peer_events = events;
+        if self.member.replica.raft().is_clone() {
+            self.stop_as_clone(now);
+        }
     }
 
     #[inline(never)]

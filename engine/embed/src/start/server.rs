@@ -4,7 +4,7 @@
 //!
 //! 1. Check the I/O engine, the directory's identity, the file system and the security files.
 //! 2. Lock the directory, bind the ports and start the admin listener.
-//! 3. Recover the log, repairing it from other voters if necessary, and start listening.
+//! 3. Recover the log, repairing it from other voters if necessary. Listen unless it is a clone.
 //! 4. On the raft thread, build the replica, start the other threads and run the raft loop.
 
 pub use crate::start::error::ServerError;
@@ -14,6 +14,7 @@ use crate::link::LoopEnd;
 use crate::loops::raft_loop::state::State;
 use crate::machine::file_system::FileSystem;
 use crate::own_problem::OwnProblem;
+use crate::start::old_address::refuse_clone;
 use crate::start::opened::{Opened, store_history};
 use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
@@ -300,11 +301,14 @@ impl Node {
             .begin_enforcing(derived.access.as_deref(), opened.log.log_end.0 > 0)
             .map_err(security_error(config))?;
         watch_limits(config, self.indexed_keys_max(derived.conditions));
-        self.controller_listeners.listen("controller")?;
-        self.client_listeners.listen("client")?;
         if self.formats_itself() {
             directory::describe(config);
         }
+        if let Some(refusal) = refuse_clone(config, own, &opened, &self.guard.peers())? {
+            return Ok(Some(refusal));
+        }
+        self.controller_listeners.listen("controller")?;
+        self.client_listeners.listen("client")?;
         process.on_log_open();
         let asked = stop.clone();
         let (ended, result) = sync_channel(1);

@@ -5,6 +5,7 @@
 mod cuts;
 mod flushes;
 mod moment;
+mod routines;
 mod setup;
 mod traffic;
 mod writers;
@@ -12,6 +13,6 @@ mod writers;
 use crate::harness::Trial;
 
 pub fn all() -> Vec<Trial> {
-    let lists = [cuts::all(), flushes::all(), traffic::all()];
+    let lists = [cuts::all(), flushes::all(), routines::all(), traffic::all()];
     lists.into_iter().flatten().collect()
 }

@@ -4,7 +4,6 @@ use crate::common::{
     FailureDetection, Secured, TestResult, WAIT_LIMIT, fixed_voters, run, voters, wait_for,
 };
 use std::fs;
-use std::process::Command;
 
 /// Two nodes share an id when a replacement starts before the old node has stopped.
 #[test]
@@ -24,25 +23,12 @@ fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
 
 #[test]
 fn change_of_rules_fails_while_a_fixed_leader_refuses_its_namesake() -> TestResult {
-    change_rules_beside_a_refused_node(false)
-}
-
-#[test]
-fn change_of_rules_fails_while_an_upgraded_leader_refuses_its_copy() -> TestResult {
-    change_rules_beside_a_refused_node(true)
-}
-
-fn change_rules_beside_a_refused_node(is_copy: bool) -> TestResult {
     let mut secured = Secured::of(
         fixed_voters(2)
             .detection(FailureDetection::Fixed)
             .observers(1),
     )?;
     let voters = &mut secured.voters;
-    if is_copy {
-        run(voters.client(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();
-        voters.wait_until_caught_up(3)?;
-    }
     let leader = voters.leader()?.leader_id;
     voters.stop(3)?;
     let (meta, setting) = (
@@ -53,16 +39,6 @@ fn change_rules_beside_a_refused_node(is_copy: bool) -> TestResult {
         &meta,
         fs::read_to_string(&meta)?.replace("node.id=3", &setting),
     )?;
-    if is_copy {
-        // The leader runs, and cp fails if it renames a file meanwhile.
-        wait_for("a whole copy", || {
-            fs::remove_dir_all(voters.data_dir(3)).expect("an earlier directory");
-            let mut copy = Command::new("cp");
-            copy.arg("-a")
-                .args([leader, 3].map(|id| voters.data_dir(id)));
-            run(copy, "", WAIT_LIMIT).status.success().then_some(())
-        });
-    }
     voters.set(3, &setting)?;
     voters.start(3)?;
     wait_for("the leader refuses it", || {

@@ -2,8 +2,8 @@
 //! is lost, and the log names both processes.
 
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, format, get, run, s, voter_list,
-    wait_for, wait_within,
+    FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, format, run, s, voter_list, wait_for,
+    wait_within,
 };
 use quorate_testbed::{CLUSTER_ID, Voters};
 use std::fs;
@@ -101,6 +101,15 @@ fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> Te
     voters.set(4, &format!("node.id={voter}"))?;
     voters.restart(voter)?;
     voters.start(4)?;
+    assert!(!voters.wait_for_end(4)?.success());
+    voters.wait_for_log(4, &["as a clone", &voters.peer_address(voter)]);
+    // Without a record of its old address, the clone learns from the leader what it is.
+    for name in ["quorate-clone", "quorate-address"] {
+        fs::remove_file(voters.log_dir(4).join(name))?;
+    }
+    voters.start(4)?;
+    assert!(!voters.wait_for_end(4)?.success());
+    voters.wait_for_log(4, &["as a clone", "the leader accepted"]);
     let words = [
         directory_id(&from),
         voters.peer_address(4),
@@ -109,8 +118,6 @@ fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> Te
     voters.wait_for_log(leader, &words.each_ref().map(String::as_str));
     voters.append("beside the copy\n")?;
     voters.wait_until_caught_up(voter)?;
-    let ready = get(&voters.admin_address(4), "/readyz")?;
-    assert_eq!(ready.status, 503, "{}", ready.body);
     Ok(())
 }
 

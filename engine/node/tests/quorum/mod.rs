@@ -12,6 +12,7 @@ mod client_pipeline;
 mod client_window;
 mod cluster_id;
 mod compacted;
+mod copies;
 mod damaged_snapshots;
 mod damaged_starts;
 mod damaged_voters;

@@ -59,6 +59,7 @@ const PARTS: &[(&str, &[&str])] = &[
             "start",
             "loops",
             "link",
+            "clone_marker",
             "durable",
             "own_problem",
             "machine",

@@ -2,6 +2,7 @@
 //! advertised address.
 
 use super::RaftLoop;
+use crate::clone_marker;
 use quorate_net::connection_set::ConnectionId;
 use quorate_observe::metrics::refusal_of;
 use quorate_problems::{Problem, ProblemKind, Problems, refused, rejected};
@@ -61,6 +62,18 @@ impl RaftLoop {
     pub(crate) fn with_own_fault(mut self, fault: Option<Problem>) -> Self {
         self.processes.own_fault = fault;
         self
+    }
+
+    /// Marks the directory as a clone, and stops the node. The write blocks the loop, so that no
+    /// other leader accepts this process before the marker is durable.
+    #[cold]
+    pub(super) fn stop_as_clone(&mut self, now: Now) {
+        if self.refusal.is_none() {
+            let evidence = "the leader accepted that process";
+            let refusal = clone_marker::write(self.member.replica.log_dir(), evidence);
+            self.member.replica.needs_full_turn();
+            self.refuse_to_run(now, &refusal);
+        }
     }
 
     /// Reports a conflict as a problem if it keeps restored voters from their first election.

@@ -156,7 +156,7 @@ impl RaftLoop {
 
     /// Stops the node gracefully for `reason`. The log is intact, so leadership is transferred and
     /// the log is closed normally.
-    fn refuse_to_run(&mut self, now: Now, reason: &str) {
+    pub(super) fn refuse_to_run(&mut self, now: Now, reason: &str) {
         if self.refusal.is_none() {
             tracing::error!("the node stops: {reason}");
             self.refusal = Some(reason.to_owned());

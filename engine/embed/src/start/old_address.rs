@@ -1,0 +1,132 @@
+//! Distinguishes a node that has moved from a clone, before the node listens.
+//!
+//! Both start with a known directory at a new address. So the node asks who runs at its old
+//! address. It holds the lock of its directory by then, so a process that responds with the same
+//! directory must have a copy. The node then marks itself as a clone. Anything else, including
+//! silence, counts as a move, and the leader decides if the original appears later.
+//!
+//! There are two sources for the old address. The file `quorate-address` has that of the last
+//! start, and also covers observers and static voters. The log has the one that the quorum has
+//! accepted, and also covers directories of releases without that file.
+//!
+//! A sole voter asks nothing. Its clone contacts no other node, and is a quorum of its own.
+
+use super::error::ServerError;
+use super::opened::Opened;
+use crate::clone_marker;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_config::meta_properties::write_durably;
+use quorate_config::{ServerConfig, parse_remote};
+use quorate_net::raft_wire::process_from_wire;
+use quorate_raft::{DirectoryId, Endpoint, Introduction, ReplicaKey, start_id};
+use quorate_replica::replica::voters_record;
+use quorate_security::ClientSecurity;
+use quorate_wire::api_versions::{ApiVersionsRequest, PeerProcess};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::path::Path;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+use std::{fs, io, thread};
+
+const ADDRESS_FILE: &str = "quorate-address";
+
+/// How long a start waits for an old address that neither responds nor refuses.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the refusal to report if the node is a clone. Otherwise records its current address.
+pub(super) fn refuse_clone(
+    config: &ServerConfig,
+    directory_id: DirectoryId,
+    opened: &Opened,
+    security: &ClientSecurity,
+) -> Result<Option<String>, ServerError> {
+    let failed = ServerError::os("check whether this node has moved");
+    let dir = config.topic_dir();
+    if let Some(refusal) = clone_marker::read(&dir).map_err(failed)? {
+        return Ok(Some(refusal));
+    }
+    let own = ReplicaKey::new(config.node_id, directory_id);
+    let start = start_id(opened.disk_id, 0);
+    let recorded = read_address(&dir.join(ADDRESS_FILE)).map_err(failed)?;
+    for old in old_addresses(config, own, opened, recorded.as_ref()) {
+        let found = process_at(&old, security).map_err(failed)?;
+        if found.is_some_and(|process| process.shares_directory_with(own, start)) {
+            let evidence = format!("node {} still responded at {old}", own.id);
+            return Ok(Some(clone_marker::write(&dir, &evidence)));
+        }
+        tracing::info!("this node no longer responds at {old}, so it has moved");
+    }
+    let current = &config.raft_listener().advertised;
+    // A node must start on a full disk.
+    if recorded.as_ref() != Some(current)
+        && let Err(error) = write_durably(&dir, ADDRESS_FILE, format!("{current}\n").as_bytes())
+    {
+        tracing::warn!(%error, "cannot write {ADDRESS_FILE}. The next start tries again");
+    }
+    Ok(None)
+}
+
+fn read_address(path: &Path) -> io::Result<Option<Endpoint>> {
+    match fs::read(path) {
+        // A damaged address is written again.
+        Ok(bytes) => Ok(parse_remote(String::from_utf8_lossy(&bytes).trim()).ok()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(io::Error::other(format!(
+            "{}: {error}. Make the file readable, or remove it",
+            path.display()
+        ))),
+    }
+}
+
+/// Returns the addresses at which the original of this node could run.
+fn old_addresses(
+    config: &ServerConfig,
+    own: ReplicaKey,
+    opened: &Opened,
+    recorded: Option<&Endpoint>,
+) -> Vec<Endpoint> {
+    let listener = config.raft_listener();
+    let newest = opened.log.voters.last();
+    let record = newest.and_then(|set| voters_record(&listener.name, set));
+    let logged = record.as_ref().map(|record| &record.voters);
+    if matches!(logged.unwrap_or(&config.voters).voters(), [only] if only.key.matches(own)) {
+        return Vec::new();
+    }
+    let listed = logged.and_then(|voters| voters.get(own.id));
+    let listed = listed.filter(|voter| voter.key.matches(own));
+    let mut addresses = Vec::from_iter(recorded.cloned());
+    addresses.extend(listed.map(|voter| voter.endpoint.clone()));
+    addresses.retain(|address| *address != listener.advertised);
+    addresses.dedup();
+    addresses
+}
+
+fn process_at(endpoint: &Endpoint, security: &ClientSecurity) -> io::Result<Option<Introduction>> {
+    let (sender, response) = channel();
+    let endpoint = endpoint.clone();
+    let security = security.clone();
+    // The thread is not joined, because the lookup of a name has no time limit.
+    thread::Builder::new()
+        .name("old-address".into())
+        .spawn(move || _ = sender.send(ask(&endpoint, &security)))?;
+    Ok(response.recv_timeout(TIMEOUT).ok().flatten())
+}
+
+fn ask(Endpoint { host, port }: &Endpoint, security: &ClientSecurity) -> Option<Introduction> {
+    let name = "quorate-start";
+    let mut client = BlockingClient::connect(host, *port, name, TIMEOUT, security).ok()?;
+    let request = ApiVersionsRequest {
+        client_software_name: name.to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        // A node introduces itself only in return. It must not take the caller for any real node.
+        process: vec![PeerProcess {
+            node_id: -1,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    match client.ask(&ApiRequest::ApiVersions(request)).ok()? {
+        ApiResponse::ApiVersions(response) => process_from_wire(&response.process),
+        _ => None,
+    }
+}

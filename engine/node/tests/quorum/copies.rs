@@ -1,0 +1,218 @@
+//! Runs the table "Copies of a data directory" of docs/backup.md, for one voter and for all.
+//!
+//! The harness numbers places, each with its own directory and addresses. Voter `id` begins at
+//! place `id`, and its copies are at place `id + ELSEWHERE`.
+
+use crate::common::{Started, TestResult, WAIT_LIMIT, get, quorate, run};
+use rustix::process::Signal;
+use std::fs;
+use std::process::Command;
+
+const ELSEWHERE: u16 = 10;
+const ONE: &[u16] = &[2];
+const ALL: &[u16] = &[1, 2, 3];
+
+/// The name of a row in the manual, the routine that leads there, the voters that it applies to,
+/// and the value that the quorum has afterwards. Each routine begins with `old` and writes `new`.
+type Row = (
+    &'static str,
+    fn(&mut Started, &[u16]),
+    &'static [u16],
+    &'static str,
+);
+
+const TABLE: [Row; 11] = [
+    ("the original", restart, ONE, "new"),
+    ("the original", restart, ALL, "new"),
+    ("moved", move_away, ONE, "new"),
+    ("moved", move_away, ALL, "new"),
+    ("copied live", restore_live_copy, ONE, "new"),
+    ("copied live", restore_live_copy, ALL, "old"),
+    ("outdated", roll_back, ONE, "new"),
+    ("outdated", roll_back, ALL, "old"),
+    ("cloned beside its original", clone, ONE, "new"),
+    ("cloned beside its original", clone, ALL, "new"),
+    ("left behind by a move", start_old_machine, ONE, "new"),
+];
+
+#[test]
+fn each_situation_of_a_directory_ends_as_the_manual_says() -> TestResult {
+    let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/backup.md"))?;
+    for (name, routine, ids, value) in TABLE {
+        println!("{name}, for the voters {ids:?}");
+        assert!(manual.contains(&format!("\n| {name} |")));
+        let mut nodes = quorum(ALL)?;
+        routine(&mut nodes, ids);
+        assert_eq!(nodes.get("key"), value);
+        nodes.put("key", "last");
+        nodes.wait_for_voters();
+    }
+    Ok(())
+}
+
+#[test]
+fn clone_without_a_recorded_address_is_refused_until_it_is_recovered_alone() -> TestResult {
+    let mut nodes = quorum(ALL)?;
+    copy_live(&nodes, 2);
+    let dir = nodes.dir(2 + ELSEWHERE);
+    fs::remove_file(dir.join("__cluster_metadata-0/quorate-address"))?;
+    assert_refused(command_elsewhere(&nodes, 2, ALL), &nodes.peer(2));
+    let config = dir.join("commands.properties").display().to_string();
+    let dir = dir.display().to_string();
+    let recover = [
+        "recover",
+        "--dir",
+        &dir,
+        "--config",
+        &config,
+        "--assume-stopped",
+    ];
+    quorate(&recover, "", WAIT_LIMIT).expect_success();
+    assert_serves_separately(&mut nodes, 2);
+    Ok(())
+}
+
+#[test]
+fn clone_of_a_sole_voter_is_a_quorum_of_its_own() -> TestResult {
+    let mut nodes = quorum(&[1])?;
+    copy_live(&nodes, 1);
+    assert_serves_separately(&mut nodes, 1);
+    Ok(())
+}
+
+#[test]
+fn clone_of_an_observer_is_refused() -> TestResult {
+    let mut nodes = quorum(&[1])?;
+    let command = |nodes: &Started, place| {
+        let [voter, own] = [1, place].map(|place| nodes.peer(place));
+        nodes.command(
+            place,
+            &["--id", "2", "--join", &voter, "--listen-peers", &own],
+        )
+    };
+    nodes.spawn(2, command(&nodes, 2));
+    nodes.wait_for_bootstrap(2);
+    copy_live(&nodes, 2);
+    assert_refused(command(&nodes, 2 + ELSEWHERE), &nodes.peer(2));
+    Ok(())
+}
+
+fn quorum(ids: &[u16]) -> TestResult<Started> {
+    let mut nodes = Started::new(ids.len().try_into()?)?;
+    ids.iter().rev().for_each(|id| nodes.start_new(*id, &[]));
+    ids.iter().for_each(|id| nodes.wait_for_bootstrap(*id));
+    nodes.put("key", "old");
+    nodes.wait_for_voters();
+    Ok(nodes)
+}
+
+fn restart(nodes: &mut Started, ids: &[u16]) {
+    nodes.put("key", "new");
+    ids.iter().for_each(|id| nodes.kill(*id));
+    ids.iter().for_each(|id| nodes.start(*id));
+}
+
+fn move_away(nodes: &mut Started, ids: &[u16]) {
+    nodes.put("key", "new");
+    ids.iter().for_each(|id| nodes.kill(*id));
+    for &id in ids {
+        run(copy_command(nodes, id), "", WAIT_LIMIT).expect_success();
+        nodes.spawn(id + ELSEWHERE, command_elsewhere(nodes, id, ids));
+    }
+}
+
+fn restore_live_copy(nodes: &mut Started, ids: &[u16]) {
+    ids.iter().for_each(|id| copy_live(nodes, *id));
+    put_back(nodes, ids);
+}
+
+fn roll_back(nodes: &mut Started, ids: &[u16]) {
+    for &id in ids {
+        nodes.stop(id);
+        run(copy_command(nodes, id), "", WAIT_LIMIT).expect_success();
+        nodes.start(id);
+    }
+    put_back(nodes, ids);
+}
+
+fn put_back(nodes: &mut Started, ids: &[u16]) {
+    nodes.put("key", "new");
+    nodes.wait_for_voters();
+    ids.iter().for_each(|id| nodes.kill(*id));
+    for &id in ids {
+        fs::remove_dir_all(nodes.dir(id)).expect("the original");
+        fs::rename(nodes.dir(id + ELSEWHERE), nodes.dir(id)).expect("the copy");
+        nodes.start(id);
+    }
+}
+
+fn clone(nodes: &mut Started, ids: &[u16]) {
+    ids.iter().for_each(|id| copy_live(nodes, *id));
+    for &id in ids {
+        assert_refused(command_elsewhere(nodes, id, ids), &nodes.peer(id));
+        nodes.stop(id);
+        assert_refused(command_elsewhere(nodes, id, ids), &nodes.peer(id));
+        nodes.start(id);
+        nodes.put("key", "new");
+    }
+}
+
+fn start_old_machine(nodes: &mut Started, ids: &[u16]) {
+    move_away(nodes, ids);
+    for &id in ids {
+        nodes.wait_for("the quorum uses the new address", || {
+            let status = get(&nodes.admin(1), "/api/status").ok()?.body;
+            status.contains(&nodes.peer(id + ELSEWHERE)).then_some(())
+        });
+        nodes.put("key", "new");
+        nodes.wait_for_voters();
+        assert_refused(nodes.command(id, &[]), "the leader accepted");
+        nodes.kill(id + ELSEWHERE);
+        assert_refused(nodes.command(id, &[]), "the leader accepted");
+        nodes.spawn(id + ELSEWHERE, command_elsewhere(nodes, id, ids));
+    }
+}
+
+fn copy_command(nodes: &Started, id: u16) -> Command {
+    let mut copy = Command::new("cp");
+    copy.arg("-a")
+        .args([nodes.dir(id), nodes.dir(id + ELSEWHERE)]);
+    copy
+}
+
+/// Copies the directory of a running node as of one instant, like a snapshot of its volume.
+fn copy_live(nodes: &Started, id: u16) {
+    let copy = copy_command(nodes, id);
+    nodes.pause(id);
+    run(copy, "", WAIT_LIMIT).expect_success();
+    nodes.signal(id, Signal::CONT);
+}
+
+/// Returns the command for the copy of voter `id`, with new addresses for the voters `moved`.
+fn command_elsewhere(nodes: &Started, id: u16, moved: &[u16]) -> Command {
+    let mut voters = nodes.voters.clone();
+    for id in moved {
+        voters = voters.replace(&nodes.peer(*id), &nodes.peer(id + ELSEWHERE));
+    }
+    nodes.command(
+        id + ELSEWHERE,
+        &["--id", &id.to_string(), "--voters", &voters],
+    )
+}
+
+#[track_caller]
+fn assert_refused(command: Command, evidence: &str) {
+    let finished = run(command, "", WAIT_LIMIT);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    let is_refusal = |line: &str| line.contains("as a clone") && line.contains(evidence);
+    assert!(finished.stderr.lines().any(is_refusal), "{finished:?}");
+}
+
+/// Starts the copy of voter `id`, and checks that a write to it does not reach the original.
+fn assert_serves_separately(nodes: &mut Started, id: u16) {
+    nodes.spawn(id + ELSEWHERE, command_elsewhere(nodes, id, ALL));
+    let copy = nodes.client(id + ELSEWHERE);
+    nodes.until_done(&["put", "key", "trial", "--bootstrap-server", &copy]);
+    nodes.kill(id + ELSEWHERE);
+    assert_eq!(nodes.get("key"), "old");
+}
