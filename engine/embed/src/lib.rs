@@ -25,7 +25,11 @@ pub use embedded::backup::write_backup;
 pub use embedded::config::Config;
 pub use embedded::node::Node;
 #[doc(hidden)]
+pub use embedded::peer_exchange::PeerExchange;
+#[doc(hidden)]
 pub use embedded::peer_probe::accepts_connections;
+#[doc(hidden)]
+pub use embedded::recovery::read_copied_log;
 pub use embedded::test_quorum::TestQuorum;
 pub use machine::cgroup::memory_limit;
 pub use machine::file_system::FileSystem;

@@ -17,6 +17,7 @@ mod copies;
 pub mod directory;
 pub mod flags;
 mod joining;
+mod kept_members;
 mod layout;
 mod member_folder;
 mod node;
@@ -28,6 +29,7 @@ mod rules;
 mod self_signed;
 mod settings;
 mod supervision;
+mod survey;
 mod tls_flags;
 mod updates;
 pub mod wal;
@@ -42,6 +44,7 @@ use crate::server::registration::Departure;
 use crate::server::{background, waiting};
 use crate::state::ids::member_id;
 use crate::state::machine::Machine;
+use copies::Outcome;
 use flags::Flags;
 use layout::Layout;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -155,21 +158,32 @@ async fn serve(
         return Ok(Next::StartAgain);
     }
     let is_copy = witness::is_copy(dir, &cluster.first);
+    let mut kept = Vec::new();
     if is_copy {
-        let members = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            () = std::future::ready(()), if is_forced => None,
-            members = copies::cluster_to_rejoin(dir, &setup.config, &cluster) => members?,
+            () = std::future::ready(()), if is_forced => Outcome::RecoverAlone,
+            outcome = copies::decide(dir, &setup.config, &cluster) => outcome?,
             never = waiting::answer_probes(&ports) => match never {},
             () = &mut signalled => return Ok(Next::End),
         };
-        if let Some(members) = members {
+        if let Outcome::RecoverForAll(members) = outcome {
+            kept = members;
+            // The other voters listen, but only as waiting copies.
+            setup.config = setup.config.assume_stopped();
+        } else if let Outcome::Rejoin(members) = outcome {
             conversion::reset_to_join(dir, Layout::Nested, &cluster.flags_to_join(&members))?;
             return Ok(Next::StartAgain);
         }
         copies::accept(dir)?;
         setup.config = setup.config.recover_copy();
     }
+    if (is_copy || is_forced) && kept != cluster.first.kept_members {
+        let files = layout.unwrap_or(Layout::Nested).files(dir);
+        directory::update(&files, |first| first.kept_members.clone_from(&kept))?;
+        cluster.first.kept_members = kept;
+    }
+    let keeps_members = !cluster.first.kept_members.is_empty();
     if is_forced {
         setup.config = setup.config.recover_alone();
         if flags.switch("assume-stopped")? == Some(true) {
@@ -200,7 +214,7 @@ async fn serve(
             is_learner: false,
         },
         initial_members: cluster.initial_members(),
-        is_forced: is_forced || is_copy,
+        is_forced: is_forced || is_copy && !keeps_members,
         follows_update: cluster.follows_update(),
     };
     let start_files = problems::StartFiles {
@@ -210,6 +224,7 @@ async fn serve(
         peer_tls: setup.peers.files.clone(),
     };
     let (machine, config) = (Machine::default(), setup.config.clone());
+    machine.lock().is_list_incomplete = keeps_members;
     let node = node::start(dir, layout, &cluster, setup, machine.clone())?;
     outdate_copies(dir, layout, true);
     let _recorder = (layout == Layout::Nested)

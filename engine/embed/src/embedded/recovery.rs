@@ -122,3 +122,23 @@ fn refuse_running(voters: &[(ReplicaKey, Option<Endpoint>)], own: NodeId) -> Res
     }
     Ok(())
 }
+
+/// Returns the end of the log that a recovery of the copy in `dir` would keep, and its voters.
+///
+/// # Errors
+/// Fails if the copy cannot be recovered.
+#[doc(hidden)]
+pub fn read_copied_log(
+    dir: &std::path::Path,
+) -> Result<(OffsetAndEpoch, Vec<NodeId>), Box<dyn Error>> {
+    finish_swap(dir)?;
+    quorate_storage::trim_live_copy(dir)?;
+    let remains = Remains::read(dir, DirectoryId::UNDEFINED)?;
+    remains.check_records()?;
+    let log = remains.survivor;
+    let voters = match log.voters {
+        Some(set) => set.voters.voters.iter().map(|one| one.key.id).collect(),
+        None => log.configured,
+    };
+    Ok((OffsetAndEpoch::new(log.log_end, log.last_epoch), voters))
+}

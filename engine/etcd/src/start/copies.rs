@@ -7,44 +7,140 @@
 //! the member sets the copy aside and rejoins with an empty directory. It does so only once it has
 //! reached a leader of its cluster, because the copy may be all that is left. Meanwhile it
 //! tells members with empty directories that the cluster exists, so that they found no second one.
+//!
+//! If all members are copies, there will be no leader. They then choose the most complete log
+//! (`survey`), and its member recovers it for all of them (`kept_members`).
 
 use super::cluster::Cluster;
-use super::directory::{self, BACKUP, FirstFlags};
+use super::directory::{self, BACKUP, FirstFlags, KeptMember};
 use super::layout::{ENGINE_LOG, Layout};
+use super::survey::{self, Choice, LogEnd, Survey};
 use super::{conversion, joining, ports, witness};
 use crate::api::messages::MemberInfo;
 use crate::server::registration::has_peer_url;
 use crate::url::Url;
 use futures_util::future::join_all;
-use quorate_engine::Config;
+use parking_lot::Mutex;
+use quorate_engine::{Config, PeerExchange};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-/// How long the copy of a single member listens for a leader, which calls each second.
+/// How long a copy listens for running members, which call each second, before it recovers.
 const LISTENING_TIME: Duration = Duration::from_secs(3);
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_millis(500);
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
+const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
 /// What a waiting copy sends to a caller that closes its side without a byte. Running members take
 /// such a call for a port check, so it needs no TLS and leaves no warning in their logs.
 const COPY_NOTICE: &[u8] = b"quorate-etcd: a copy waits here\n";
 
-/// Returns the members of the cluster that a copy must rejoin, or `None` if it may start.
-pub async fn cluster_to_rejoin(
-    dir: &Path,
-    config: &Config,
-    cluster: &Cluster,
-) -> Result<Option<Vec<MemberInfo>>, String> {
+/// The way in which a copy gets back into service.
+pub enum Outcome {
+    /// The copy is set aside, and the member joins these members.
+    Rejoin(Vec<MemberInfo>),
+    RecoverAlone,
+    /// The copy has the most complete log of these members, which are all copies.
+    RecoverForAll(Vec<KeptMember>),
+}
+
+/// Waits until it is known what to do with a copy.
+pub async fn decide(dir: &Path, config: &Config, cluster: &Cluster) -> Result<Outcome, String> {
     let others = witness::other_members(dir, &cluster.first);
     if others.is_empty() {
-        return check_nobody_calls(dir, cluster).await.map(|()| None);
+        check_nobody_calls(dir, cluster).await?;
+        return Ok(Outcome::RecoverAlone);
     }
+    let mut known = BTreeSet::from_iter(cluster.flagged_others.iter().map(Url::address));
+    known.extend(others.iter().filter_map(|url| survey::address_of(url)));
+    // The members of the first start may have left long ago, so only a leader is sought there.
+    let leaders = Mutex::new(&known | &cluster.addresses());
+    let survey = Arc::new(Survey::new(cluster, known));
+    let exchange = Arc::new(PeerExchange::new(config)?);
     let listener = listen_for_peers(cluster).await?;
     tokio::select! {
-        members = wait_for_leader(dir, config, cluster, &others) => members.map(Some),
-        never = announce_copy(listener) => match never {},
+        members = wait_for_leader(dir, config, cluster, &leaders) => members.map(Outcome::Rejoin),
+        members = wait_until_chosen(dir, cluster, &survey, &exchange, &leaders) => {
+            Ok(Outcome::RecoverForAll(members))
+        }
+        never = announce_copy(listener, &survey, &exchange) => match never {},
+    }
+}
+
+/// Returns the members once all of them are copies and have chosen this one. If another copy is
+/// chosen, its address is added to `leaders`.
+async fn wait_until_chosen(
+    dir: &Path,
+    cluster: &Cluster,
+    survey: &Survey,
+    exchange: &PeerExchange,
+    leaders: &Mutex<BTreeSet<String>>,
+) -> Vec<KeptMember> {
+    let begun = Instant::now();
+    let mut log = None;
+    let mut reported = String::new();
+    loop {
+        sleep(SURVEY_INTERVAL).await;
+        let ask = async |address: &str, request: &[u8]| ask_copy(exchange, address, request).await;
+        let choice = survey.collect(ask).await.and_then(|reports| {
+            // Reading may trim the log, so a copy that can rejoin a leader is never read.
+            survey.set_log(log.get_or_insert_with(|| read_log(dir, cluster)).clone()?);
+            survey::choose(&reports)
+        });
+        if begun.elapsed() < LISTENING_TIME {
+            continue;
+        }
+        survey.set_choice(choice.as_ref().ok().map(|choice| choice.id));
+        let state = match choice {
+            Ok(choice) if choice.id == cluster.id && choice.is_unanimous => return choice.members,
+            Ok(Choice { url, .. }) => {
+                leaders.lock().extend(survey::address_of(&url));
+                format!("all members are copies. They recover the most complete one, at {url}")
+            }
+            Err(cause) => format!("this copy keeps waiting, because {cause}"),
+        };
+        if state != reported {
+            tracing::warn!("{state}");
+            reported = state;
+        }
+    }
+}
+
+fn read_log(dir: &Path, cluster: &Cluster) -> Result<LogEnd, String> {
+    let _locks = conversion::lock(dir)?;
+    let log = Layout::Nested.files(dir).join(ENGINE_LOG);
+    let (end, mut voters) = quorate_engine::read_copied_log(&log)
+        .map_err(|error| format!("its log cannot be recovered: {error}"))?;
+    // After an interrupted recovery, the log names only this member.
+    let kept = cluster.first.kept_members.iter();
+    voters.extend(kept.filter(|one| one.is_voter).map(|one| one.id));
+    Ok(LogEnd {
+        epoch: end.epoch.0,
+        offset: end.offset.0,
+        voters,
+    })
+}
+
+async fn ask_copy(
+    exchange: &PeerExchange,
+    address: &str,
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    // A running member would log a warning about the request.
+    if !has_waiting_copy(address).await {
+        return Err("it is down, or has other data".to_owned());
+    }
+    match timeout(EXCHANGE_TIMEOUT, exchange.ask(address, request)).await {
+        Ok(Ok(response)) => Ok(response),
+        Ok(Err(error)) => Err(format!(
+            "{error}. Check its release and the peer certificates"
+        )),
+        Err(_) => Err("the request has timed out".to_owned()),
     }
 }
 
@@ -52,25 +148,18 @@ async fn wait_for_leader(
     dir: &Path,
     config: &Config,
     cluster: &Cluster,
-    others: &[String],
+    addresses: &Mutex<BTreeSet<String>>,
 ) -> Result<Vec<MemberInfo>, String> {
-    let mut addresses = cluster.addresses();
-    addresses.extend(cluster.flagged_others.iter().map(Url::address));
-    addresses.extend(
-        others
-            .iter()
-            .filter_map(|url| Some(url.parse::<Url>().ok()?.address())),
-    );
-    let addresses = Vec::from_iter(addresses).join(",");
     loop {
+        let addresses = Vec::from_iter(addresses.lock().clone()).join(",");
         tracing::warn!(
             "the `member` directory in {} is a copy, which may lack votes and writes. This member \
-             rejoins once it finds a leader of its cluster at {addresses}. If the members have \
-             changed, update --initial-cluster. If only copies are left, stop all members, and \
-             start the newest copy with --force-new-cluster",
+             rejoins once it finds a leader of its cluster at {addresses}, or once all members \
+             run as copies. If the members have changed, update --initial-cluster. If only some \
+             copies are left, stop all members, and start the newest with --force-new-cluster",
             dir.display()
         );
-        let listing = joining::listing_at(config, addresses.clone(), cluster.id).await;
+        let listing = joining::listing_at(config, addresses, cluster.id).await;
         if listing.cluster_id != 0
             && cluster
                 .first
@@ -109,16 +198,24 @@ async fn listen_for_peers(cluster: &Cluster) -> Result<TcpListener, String> {
         .map_err(|error| format!("cannot listen on {address}: {error}"))
 }
 
-async fn announce_copy(listener: TcpListener) -> Infallible {
+async fn announce_copy(
+    listener: TcpListener,
+    survey: &Arc<Survey>,
+    exchange: &Arc<PeerExchange>,
+) -> Infallible {
     loop {
-        let Ok((mut stream, _)) = listener.accept().await else {
+        let Ok((mut stream, caller)) = listener.accept().await else {
             sleep(FIRST_BYTE_TIMEOUT).await;
             continue;
         };
-        tokio::spawn(timeout(FIRST_BYTE_TIMEOUT, async move {
-            if matches!(stream.read(&mut [0]).await, Ok(0)) {
-                let _ = stream.write_all(COPY_NOTICE).await;
+        let survey = Arc::clone(survey);
+        let exchange = Arc::clone(exchange);
+        tokio::spawn(timeout(EXCHANGE_TIMEOUT, async move {
+            if matches!(stream.peek(&mut [0]).await, Ok(0)) {
+                return stream.write_all(COPY_NOTICE).await;
             }
+            let respond = |request: &[u8]| survey.respond(caller.ip(), request);
+            exchange.serve(stream, respond).await
         }));
     }
 }

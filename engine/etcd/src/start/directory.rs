@@ -68,6 +68,17 @@ pub struct FirstFlags {
     /// The peer URLs of all other members that this member last saw in the list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<String>,
+    /// The members to list again, while this member recovers a cluster of copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_members: Vec<KeptMember>,
+}
+
+/// The node ID, peer URL and role that a member keeps when a cluster of copies recovers.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct KeptMember {
+    pub id: i32,
+    pub url: String,
+    pub is_voter: bool,
 }
 
 /// Reads the settings stored at the first start. Returns `None` if the member has never started.

@@ -4,7 +4,7 @@ use super::cluster::Cluster;
 use super::flags::Flags;
 use super::layout::Layout;
 use super::settings::Settings;
-use super::{conversion, directory, joining, member_folder, node, notices, updates};
+use super::{conversion, directory, joining, kept_members, member_folder, node, notices, updates};
 use crate::server::member::Member;
 use crate::server::registration::{self, Departure};
 use quorate_engine::Config;
@@ -41,6 +41,8 @@ impl Supervisor<'_> {
             () = registration::catch_up(self.member) => {}
             never = looking => never,
         }
+        let kept = &self.cluster.first.kept_members;
+        kept_members::restore(self.member, &self.layout.files(self.dir), kept).await;
         let due = Layout::of_version(self.member.version().into());
         if due != self.layout {
             match due.order_move(self.dir) {

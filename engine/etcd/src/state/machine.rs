@@ -67,6 +67,9 @@ pub struct State {
     /// The IDs and aliases of all members before the last restore or forced recovery, if this
     /// process has applied one.
     pub former_members: Vec<u64>,
+    /// Whether this member has yet to list the members of a recovered cluster of copies. It hides
+    /// the cluster ID meanwhile, so that no copy rejoins before it can find its member ID.
+    pub is_list_incomplete: bool,
     /// The IDs of the voters that this process has seen return without their vote.
     pub returned_members: BTreeSet<u64>,
     /// The number of puts that this process has applied.
@@ -277,7 +280,11 @@ impl StateMachine for Machine {
                 state_version: state.version.into(),
                 leader: state.leader.unwrap_or_default(),
                 is_removed: roster.removed.contains(&question.member),
-                cluster_id: cluster.id,
+                cluster_id: if state.is_list_incomplete {
+                    0
+                } else {
+                    cluster.id
+                },
             };
             return listing.encode_to_vec();
         }

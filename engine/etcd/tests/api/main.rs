@@ -18,6 +18,7 @@ macro_rules! scripts {
 
 mod cluster;
 mod config_file;
+mod copies;
 mod directories;
 mod files;
 mod growth;
