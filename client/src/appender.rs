@@ -1,8 +1,9 @@
 //! The appender, through which one task appends a stream of records.
 //!
-//! The appender fills chunks (`pipeline/chunk.rs`), which are ordinary calls in the ordered lane and
-//! share its retries. It reads their results from a ledger (`pipeline/ledger.rs`). Every wait comes
-//! before the step that accepts a record or consumes a result, so all methods can be cancelled.
+//! The appender fills chunks (`pipeline/chunk.rs`), which are ordinary calls in the ordered lane
+//! and share its retries. It reads their results from a ledger (`pipeline/ledger.rs`). Every wait
+//! comes before the step that accepts a record or consumes a result, so all methods can be
+//! cancelled.
 
 use crate::append_results::{AppendError, Committed};
 use crate::key_error::KeyError;
@@ -113,8 +114,8 @@ impl Appender {
         self
     }
 
-    /// Adds a record with this value and the current time. Returns the record's number, which counts
-    /// from 0, without waiting for the commit. Waits while 8 MiB of records are uncommitted.
+    /// Adds a record with this value and the current time. Returns the record's number, which
+    /// counts from 0, without waiting for the commit. Waits while 8 MiB of records are uncommitted.
     ///
     /// # Errors
     /// Fails if the appender has stopped. A record of more than 8 MiB stops it.

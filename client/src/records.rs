@@ -24,8 +24,8 @@ pub fn batch<V: AsRef<[u8]>>(values: impl IntoIterator<Item = V>) -> Bytes {
     builder.build().into()
 }
 
-/// Starts a batch with `record`. The buffer has no spare capacity, so it becomes a [`Bytes`] without
-/// another allocation.
+/// Starts a batch with `record`. The buffer has no spare capacity, so it becomes a [`Bytes`]
+/// without another allocation.
 pub(crate) fn builder_with(record: NewRecord) -> BatchBuilder {
     let mut builder = BatchBuilder::with_capacity(record.batch_bytes());
     builder.push(record);

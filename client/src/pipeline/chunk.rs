@@ -36,7 +36,8 @@ pub(crate) struct ChunkWriter {
 }
 
 impl Chunk {
-    /// Opens a chunk with the appender's next record. `expected_bytes` is a guess of its final size.
+    /// Opens a chunk with the appender's next record. `expected_bytes` is a guess of its final
+    /// size.
     pub(crate) fn open(
         ledger: &Arc<Ledger>,
         codec: Codec,

@@ -285,7 +285,8 @@ impl Scenario {
         Ok(())
     }
 
-    /// Stops the appender, and checks its records. Returns the log, and how often an appender failed.
+    /// Stops the appender, and checks its records. Returns the log, and how often an appender
+    /// failed.
     async fn finish(&mut self) -> TestResult<(Vec<LogRecord>, usize)> {
         self.progress.is_over.store(true, SeqCst);
         let streams = (&mut self.streams).await?;

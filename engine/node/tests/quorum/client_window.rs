@@ -1,5 +1,5 @@
-//! Tests the client's wide window, in which a retry can be older than the five batches whose offsets
-//! the log keeps for each producer.
+//! Tests the client's wide window, in which a retry can be older than the five batches whose
+//! offsets the log keeps for each producer.
 
 use super::make_leader;
 use super::older_releases::{FIFTH, release, switch};
@@ -62,8 +62,8 @@ async fn append_unheard(
     Ok(appends)
 }
 
-/// Asserts that the log has each batch once, in order and at its reported offset. Returns the number
-/// of unknown results.
+/// Asserts that the log has each batch once, in order and at its reported offset. Returns the
+/// number of unknown results.
 async fn check_log(client: &Client, results: Results) -> TestResult<usize> {
     let mut log = records_until(client, client.put("end", "").await?).await?;
     log.retain(|record| {

@@ -1,8 +1,9 @@
 //! Finds the offsets of retried batches that are older than their producer's last five.
 //!
-//! The producer table knows that such a batch is in the log, and an offset above it. Kafka's clients
-//! need no more, because they keep at most five batches in flight. Quorate's client keeps more, and
-//! must still report each offset. So the leader reads the headers of its committed batches.
+//! The producer table knows that such a batch is in the log, and an offset above it. Kafka's
+//! clients need no more, because they keep at most five batches in flight. Quorate's client keeps
+//! more, and must still report each offset. So the leader reads the headers of its committed
+//! batches.
 //!
 //! A search never decides whether a batch is appended. If retention or compaction has removed the
 //! batch, or the search reaches its limit, the response remains `DUPLICATE_SEQUENCE_NUMBER`.

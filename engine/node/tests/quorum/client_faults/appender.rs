@@ -86,7 +86,8 @@ pub(super) fn identify(record: &LogRecord) -> Option<(usize, usize)> {
     Some((id.parse().ok()?, number.parse().ok()?))
 }
 
-/// Asserts that the log has a prefix of each stream, and that this prefix fits the reported results.
+/// Asserts that the log has a prefix of each stream, and that this prefix fits the reported
+/// results.
 pub(super) fn check_streams(log: &[LogRecord], streams: &[Stream]) {
     let mut stored = vec![Vec::new(); streams.len()];
     for record in log {
