@@ -5,4 +5,5 @@ mod flat_layout;
 mod floods;
 mod full_disk;
 mod handshake;
+mod released_data;
 mod upgrade;

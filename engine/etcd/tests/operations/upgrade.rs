@@ -1,5 +1,5 @@
-//! Tests of compatibility with releases 0.3.0 to 0.5.0, which `build-releases` builds from the Git
-//! history.
+//! Tests of compatibility with releases 0.3.0 and 0.4.0, which `build-releases` builds from the Git
+//! history. `.ci/release` runs these tests.
 
 use crate::common::members::Members;
 use crate::common::random::Random;
@@ -122,12 +122,8 @@ fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_goes_back() {
     secured_upgrade_and_downgrade("8a29883e");
 }
 
-#[test]
-fn a_secured_cluster_of_0_5_0_is_upgraded_under_load_and_goes_back() {
-    secured_upgrade_and_downgrade("e9249222");
-}
-
-fn secured_upgrade_and_downgrade(commit: &str) {
+/// Upgrades secured members of the release `commit` under load, and then downgrades them.
+pub fn secured_upgrade_and_downgrade(commit: &str) {
     let old = release(commit);
     let flags = "--bcrypt-cost=4 --quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let mut members = Members::new(3, flags)

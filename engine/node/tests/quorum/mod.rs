@@ -49,6 +49,7 @@ mod problems;
 mod protection;
 mod reassignments;
 mod recovering;
+mod released_data;
 mod replaced_leader;
 mod restarts;
 mod restoring;

@@ -1,5 +1,5 @@
 //! Tests upgrades, downgrades and mixed quorums with older releases, which the script
-//! `build-releases` builds from the repository's history.
+//! `build-releases` builds from the repository's history. `.ci/release` runs these tests.
 
 use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
@@ -18,10 +18,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commit of the first release, which supports log version 0: fixed voters.
-const FIRST: &str = "ed5a09c";
+pub const FIRST: &str = "ed5a09c";
 /// The commit of the second release, which supports log version 1: voters in the log. It has no
 /// history ids and no gate for log versions.
-const SECOND: &str = "ab2ce7c";
+pub const SECOND: &str = "ab2ce7c";
 /// The commit of the third release, which supports log version 2: conditions and state machines.
 pub const THIRD: &str = "a60afe8";
 /// The commit of the fourth release, which supports log version 3: users and rules in the log.
@@ -105,12 +105,8 @@ fn secured_fourth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
     secured_upgrade_and_downgrade(FOURTH)
 }
 
-#[test]
-fn secured_fifth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
-    secured_upgrade_and_downgrade(FIFTH)
-}
-
-fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
+/// Upgrades secured voters of the release `commit` under load, and then downgrades them.
+pub fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
     let old = release(commit);
     let mut secured = Secured::of(voters_running(&old))?;
     secured.switch();
@@ -139,12 +135,8 @@ fn secured_embedded_nodes_of_the_fourth_release_are_upgraded_under_load_and_go_b
     embedded_upgrade_and_downgrade(FOURTH)
 }
 
-#[test]
-fn secured_embedded_nodes_of_the_fifth_release_are_upgraded_under_load_and_go_back() -> TestResult {
-    embedded_upgrade_and_downgrade(FIFTH)
-}
-
-fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
+/// Upgrades embedded nodes of the release `commit` under load, and then downgrades them.
+pub fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
     let old = release(commit).with_file_name(format!("{commit}-counter"));
     let mut cluster = cluster()?;
     let dir = cluster.directory().display().to_string();

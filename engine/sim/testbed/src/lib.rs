@@ -10,6 +10,8 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods)] // the harness waits for real processes
 
+#[doc(hidden)]
+pub mod archives;
 mod builder;
 mod cluster;
 mod conversation;
