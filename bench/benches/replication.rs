@@ -79,7 +79,7 @@ fn fetch(criterion: &mut Criterion) {
 }
 
 fn ring(criterion: &mut Criterion) {
-    let mut ring = Ring::new(&RingConfig::default()).unwrap();
+    let mut ring = Ring::new(&RingConfig::available()).unwrap();
     let [near, far] =
         <[_; 2]>::from(UnixStream::pair().unwrap()).map(|end| Arc::new(OwnedFd::from(end)));
     let (mut output, mut input, mut done) = (BATCH.to_vec(), Vec::with_capacity(4096), Vec::new());

@@ -58,7 +58,8 @@ pub(crate) struct Arguments {
     /// Latency counts from the planned start of a commit
     #[arg(long, value_name = "COMMITS_PER_S")]
     rate: Option<f64>,
-    /// Servers of a quorum. Default: the command starts three voters
+    /// Servers of a quorum. Default: the command starts three voters, even if
+    /// QUORATE_BOOTSTRAP_SERVER is set
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
     bootstrap_server: Vec<String>,
     /// File with the TLS and login settings for these servers, as for the commands of `quorate`
@@ -156,6 +157,11 @@ impl Plan {
 /// The latency and throughput measured with one number of clients.
 #[derive(Debug, Serialize)]
 struct Figures {
+    /// The version of this benchmark.
+    version: &'static str,
+    /// A description of the quorum or the server that was measured.
+    target: String,
+    record_size: usize,
     clients: usize,
     p50_us: f64,
     p99_us: f64,
@@ -183,8 +189,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         .clients
         .iter()
         .map(|&clients| plan(arguments, clients));
+    let dir = std::path::absolute(&arguments.dir)?;
     if arguments.floor {
+        let target = format!("the floor, without a quorum, in {}", dir.display());
         return measure_all(
+            &target,
             |plan| bandwidth::run(&arguments.dir, &Site::default(), plan),
             plans,
             arguments.json,
@@ -192,6 +201,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
     let plans = Vec::from_iter(plans);
     let mut histograms = HistogramLog::open(arguments.histograms.as_deref())?;
+    let servers = arguments.bootstrap_server.join(",");
+    let description = if servers.is_empty() {
+        format!("a scratch quorum of three voters in {}", dir.display())
+    } else {
+        format!("the quorum at {servers}")
+    };
     let mut measure = |run: existing::Run<'_>| {
         let run_and_keep = |plan: &Plan| {
             let latencies = run(plan)?;
@@ -199,10 +214,23 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
             histograms.add(&label, plan.duration, &latencies)?;
             Ok(latencies)
         };
-        measure_all(run_and_keep, plans.iter().cloned(), arguments.json)
+        measure_all(
+            &description,
+            run_and_keep,
+            plans.iter().cloned(),
+            arguments.json,
+        )
     };
     if !arguments.bootstrap_server.is_empty() {
         return existing::guard(arguments, &plans, measure);
+    }
+    if let Ok(named) = std::env::var("QUORATE_BOOTSTRAP_SERVER")
+        && !named.is_empty()
+    {
+        eprintln!(
+            "QUORATE_BOOTSTRAP_SERVER is ignored, because a run writes to the log. To measure that \
+             quorum, add --bootstrap-server {named}"
+        );
     }
     let quorum = Quorum::start(&Setup {
         settings: &arguments.set,
@@ -215,13 +243,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 
 /// Runs the plans one after another and prints the results.
 pub(crate) fn measure_all(
+    target: &str,
     mut run: impl FnMut(&Plan) -> Result<Latencies, Box<dyn Error>>,
     plans: impl Iterator<Item = Plan>,
     json: bool,
 ) -> Result<(), Box<dyn Error>> {
+    output::print_line(json, format_args!("Measuring {target}"));
     let mut all = Vec::new();
     for plan in plans {
-        let figures = figures(&plan, &run(&plan)?);
+        let figures = figures(target, &plan, &run(&plan)?);
         output::print_line(json, text(&figures));
         all.push(figures);
     }
@@ -242,8 +272,11 @@ fn plan(arguments: &Arguments, clients: usize) -> Plan {
     }
 }
 
-fn figures(plan: &Plan, latencies: &Latencies) -> Figures {
+fn figures(target: &str, plan: &Plan, latencies: &Latencies) -> Figures {
     Figures {
+        version: env!("CARGO_PKG_VERSION"),
+        target: target.to_owned(),
+        record_size: plan.record_size,
         clients: plan.clients,
         p50_us: latencies.quantile_us(0.5),
         p99_us: latencies.quantile_us(0.99),
@@ -261,15 +294,24 @@ fn figures(plan: &Plan, latencies: &Latencies) -> Figures {
 fn text(figures: &Figures) -> String {
     let Figures {
         clients,
-        p50_us,
-        p99_us,
-        p999_us,
-        max_us,
         commits_per_s,
         mb_per_s,
+        ..
     } = figures;
+    let [p50, p99, p999, max] = [
+        figures.p50_us,
+        figures.p99_us,
+        figures.p999_us,
+        figures.max_us,
+    ]
+    .map(output::duration);
+    let noun = if *clients == 1 {
+        "client: "
+    } else {
+        "clients:"
+    };
     format!(
-        "{clients:5} clients: p50 {p50_us} us, p99 {p99_us} us, p99.9 {p999_us} us, \
-         max {max_us} us, {commits_per_s} commits/s, {mb_per_s} MB/s"
+        "{clients:5} {noun} p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}, \
+         {commits_per_s} commits/s, {mb_per_s} MB/s"
     )
 }

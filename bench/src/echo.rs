@@ -85,6 +85,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         ..Plan::one_client(arguments.seconds)
     });
     commit::measure_all(
+        "an echo server on this machine",
         |plan| commit::load::run(&echo.leader(), plan),
         plans,
         arguments.json,

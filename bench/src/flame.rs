@@ -94,7 +94,8 @@ pub(crate) fn profile_process(process: u32, seconds: f64, dir: &Path) -> Outcome
     )
 }
 
-fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
+/// Runs `perf record` with additional `flags`, and returns its samples.
+fn record(flags: &[&str], target: &[&OsStr], dir: &Path) -> Outcome<fs::File> {
     // A file without a name leaves nothing behind, however this process ends.
     let mut data = tempfile::tempfile_in(dir)
         .map_err(|error| format!("cannot write in {}: {error}", dir.display()))?;
@@ -109,9 +110,17 @@ fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
     ]);
     record
         .args(["--call-graph", "dwarf,16384", "-o", "-"])
+        .args(flags)
         .args(target);
     output_of(record.stdout(data.try_clone()?))?;
     data.rewind()?;
+    Ok(data)
+}
+
+fn profile(target: &[&OsStr], dir: &Path) -> Outcome<String> {
+    // Without privileges, perf stops sampling the kernel but still asks for the kernel's stacks,
+    // which some kernels refuse.
+    let data = record(&[], target, dir).or_else(|_| record(&["--user-callchains"], target, dir))?;
     let mut script = Command::new("perf");
     script.args([
         "script",
@@ -178,7 +187,8 @@ fn output_of(perf: &mut Command) -> Outcome<Vec<u8>> {
         let cause = String::from_utf8_lossy(&output.stderr);
         let cause = Vec::from_iter(cause.lines().take(2)).join(" ");
         return Err(format!(
-            "perf failed. It needs root, or kernel.perf_event_paranoid=1: {cause}"
+            "perf failed. Run it as root, or as the node's user with kernel.perf_event_paranoid \
+             at 2 or lower: {cause}"
         )
         .into());
     }

@@ -10,7 +10,7 @@
 //! implement the members, `quorum` counts their flushes, and `disk` prepares their files. `bound`
 //! checks that the result is plausible.
 
-mod bound;
+pub(crate) mod bound;
 mod client;
 mod disk;
 mod member_blocking;

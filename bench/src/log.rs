@@ -16,7 +16,7 @@ mod shape;
 
 use overlap::Overlap;
 use pairs::Comparison;
-use quorate_ring::{Engine, pin_to_cpu};
+use quorate_ring::pin_to_cpu;
 use quorate_storage::disk_io::FlushMethod;
 pub(crate) use raw::zeroed;
 use rolls::Rolls;
@@ -168,6 +168,3 @@ impl Drop for Scratch {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
-
-/// The I/O backend used by both the storage engine and the bare ring.
-const ENGINE: Engine = Engine::Uring;

@@ -1,10 +1,22 @@
 //! Describes the machine on which a measurement runs.
 
 use quorate_engine::start::flush_probe::device_of;
+use quorate_ring::{Engine, RingConfig};
 use quorate_storage::check_data_dir;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
+use std::sync::LazyLock;
+
+/// Returns the I/O engine that a node would choose on this machine.
+pub(crate) fn io_engine() -> Engine {
+    static ENGINE: LazyLock<Engine> = LazyLock::new(|| RingConfig::available().engine);
+    *ENGINE
+}
+
+pub(crate) fn has_uring() -> bool {
+    io_engine() == Engine::Uring
+}
 
 /// Describes the CPU, memory and kernel, and the disk that holds `dir`.
 pub(crate) fn describe(dir: &Path) -> Result<String, Box<dyn Error>> {
@@ -27,7 +39,7 @@ pub(crate) fn describe(dir: &Path) -> Result<String, Box<dyn Error>> {
     Ok(format!(
         "{} CPUs ({}), {} GiB, Linux {}; {}{journal}, write cache {}, FUA {}, scheduler {}",
         std::thread::available_parallelism()?.get(),
-        processor(),
+        processor(&read("/proc/cpuinfo").unwrap_or_default()),
         memory_gib().unwrap_or_default(),
         read("/proc/sys/kernel/osrelease").unwrap_or("unknown".into()),
         check_data_dir(dir).map_or("an unsupported file system".into(), |found| found
@@ -39,16 +51,24 @@ pub(crate) fn describe(dir: &Path) -> Result<String, Box<dyn Error>> {
     ))
 }
 
-/// Describes the CPU, including family, model and stepping because one name can cover several
-/// generations.
-fn processor() -> String {
-    let field = |name| field("/proc/cpuinfo", name).unwrap_or("unknown".into());
+/// Describes the CPU with its numeric ids, because one name can cover several generations. Linux
+/// reports only such ids on arm64.
+fn processor(cpuinfo: &str) -> String {
+    let value = |name| field(cpuinfo, name).unwrap_or("unknown");
+    if let Some(part) = field(cpuinfo, "CPU part") {
+        return format!(
+            "Arm, implementer {} part {part} variant {} revision {}",
+            value("CPU implementer"),
+            value("CPU variant"),
+            value("CPU revision")
+        );
+    }
     format!(
         "{}, family {} model {} stepping {}",
-        field("model name"),
-        field("cpu family"),
-        field("model"),
-        field("stepping")
+        value("model name"),
+        value("cpu family"),
+        value("model"),
+        value("stepping")
     )
 }
 
@@ -58,16 +78,33 @@ fn read(path: &str) -> Option<String> {
         .map(|text| text.trim().to_owned())
 }
 
-/// Returns the first value of `key` in a file of `key : value` lines.
-fn field(path: &str, key: &str) -> Option<String> {
-    let text = read(path)?;
+/// Returns the first value of `key` in a text of `key : value` lines.
+fn field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     let mut fields = text.lines().filter_map(|line| line.split_once(':'));
     let (_, value) = fields.find(|(name, _)| name.trim() == key)?;
-    Some(value.trim().to_owned())
+    Some(value.trim())
 }
 
 fn memory_gib() -> Option<u64> {
-    let total = field("/proc/meminfo", "MemTotal")?;
+    let meminfo = read("/proc/meminfo")?;
+    let total = field(&meminfo, "MemTotal")?;
     let kib: u64 = total.split_whitespace().next()?.parse().ok()?;
     Some(kib.div_ceil(1 << 20))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_processor_is_described_by_the_fields_of_its_architecture() {
+        let x86 = "cpu family\t: 6\nmodel\t\t: 85\nmodel name\t: Xeon\nstepping\t: 7\n";
+        assert_eq!(processor(x86), "Xeon, family 6 model 85 stepping 7");
+        let arm = "CPU implementer\t: 0x41\nCPU variant\t: 0x3\nCPU part\t: 0xd0c\n\
+                   CPU revision\t: 1\n";
+        assert_eq!(
+            processor(arm),
+            "Arm, implementer 0x41 part 0xd0c variant 0x3 revision 1"
+        );
+    }
 }

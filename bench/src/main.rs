@@ -220,6 +220,9 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
             | Command::Report(_)
     ) {
         output::show_progress();
+        if !machine::has_uring() && !matches!(command, Command::Flamegraph(_)) {
+            eprintln!("io_uring is not available here, so this run uses threads, as a node does.");
+        }
     }
     match command {
         Command::Hosts(arguments) => hosts::run(&arguments),

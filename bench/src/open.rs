@@ -6,11 +6,12 @@
 //! drops the file system caches before each clean open.
 
 use crate::latency::median;
+use crate::machine::io_engine;
 use crate::output;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::{Epoch, Offset};
-use quorate_ring::{AlignedBuf, Engine};
+use quorate_ring::AlignedBuf;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{Disk, DiskFile, FileDisk, LogConfig, OpenMode};
 use serde::Serialize;
@@ -101,7 +102,7 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Result<Row, Box<dyn
         segment_bytes: arguments.segment_mib * MIB,
         ..LogConfig::new(dir.to_path_buf(), [7; 16])
     };
-    let open = || LoneLog::open(config.clone(), Engine::Uring, FlushMethod::Parallel);
+    let open = || LoneLog::open(config.clone(), io_engine(), FlushMethod::Parallel);
     eprintln!("writing {} MiB to {}", bytes / MIB, dir.display());
     write(open()?, bytes, arguments.batch_bytes)?;
     let (mut clean, mut resident, mut segments) = (Vec::new(), Vec::new(), 0);

@@ -33,3 +33,14 @@ pub(crate) fn show_progress() {
         }
     });
 }
+
+/// Formats microseconds with about three significant digits, in a unit that suits them.
+pub(crate) fn duration(micros: f64) -> String {
+    match micros {
+        ..999.5 => format!("{micros:.0} us"),
+        ..9_995.0 => format!("{:.2} ms", micros / 1e3),
+        ..99_950.0 => format!("{:.1} ms", micros / 1e3),
+        ..999_500.0 => format!("{:.0} ms", micros / 1e3),
+        _ => format!("{:.2} s", micros / 1e6),
+    }
+}

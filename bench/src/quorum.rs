@@ -1,11 +1,11 @@
 //! Runs a local quorum for benchmarks, and injects and reverts faults such as kills and partitions.
 
 use crate::commit::leader::{self, Leader};
+use crate::machine::io_engine;
 use crate::meter::bytes_written;
 use crate::processes::poll_with_pause;
 use quorate_dev::certs::Authority;
 use quorate_engine::start::flush_probe::{MEASURED, probe};
-use quorate_ring::Engine;
 use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, Way, poll_until};
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
@@ -475,7 +475,7 @@ fn best_flush_method(dir: &Path) -> Result<String, Box<dyn Error>> {
     // Use a unique directory, because another process may be probing concurrently.
     let scratch = dir.join(format!("quorate-bench-{}-probe", std::process::id()));
     fs::create_dir_all(&scratch)?;
-    let found = probe(&scratch, Engine::Uring, MEASURED);
+    let found = probe(&scratch, io_engine(), MEASURED);
     let _ = fs::remove_dir_all(&scratch);
     Ok(found?.method)
 }

@@ -4,11 +4,11 @@
 //! The log has one record per key, so the whole state is new. The log is deleted at the end.
 
 use crate::latency::median;
+use crate::machine::io_engine;
 use crate::output;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};
-use quorate_ring::Engine;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{FileDisk, LogConfig, ProducerLimits, SnapshotPlan, open_log};
 use serde::Serialize;
@@ -131,7 +131,7 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Result<Row, Box<dyn 
 
 /// Fills the log with a record for each key, and closes it.
 fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Result<(), Box<dyn Error>> {
-    let mut log = LoneLog::open(config.clone(), Engine::Uring, FlushMethod::Parallel)?;
+    let mut log = LoneLog::open(config.clone(), io_engine(), FlushMethod::Parallel)?;
     let value = vec![b'v'; value_bytes];
     for first in (0..keys).step_by(RECORDS_IN_BATCH as usize) {
         let mut builder = BatchBuilder::new(Offset(0), Epoch(1));

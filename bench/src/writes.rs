@@ -181,7 +181,7 @@ impl Disk {
     fn open(path: &Path) -> Result<Disk, Box<dyn Error>> {
         let ring = Ring::new(&RingConfig {
             entries: 8,
-            ..RingConfig::default()
+            ..RingConfig::available()
         })?;
         let (data, mark) = (AlignedBuf::zeroed(WINDOW), AlignedBuf::zeroed(BLOCK));
         Ok(Disk {

@@ -156,7 +156,7 @@ fn is_leader_lost(error: &(dyn Error + 'static)) -> bool {
 fn new_ring() -> Result<Ring, Box<dyn Error>> {
     Ok(Ring::new(&RingConfig {
         entries: 64,
-        ..RingConfig::default()
+        ..RingConfig::available()
     })?)
 }
 

@@ -36,7 +36,7 @@ pub(crate) fn serve() -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     println!("{}", listener.local_addr()?);
     let mut server = Server {
-        ring: Ring::new(&RingConfig::default())?,
+        ring: Ring::new(&RingConfig::available())?,
         clients: Vec::new(),
         next_offset: 0,
     };

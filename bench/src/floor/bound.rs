@@ -1,12 +1,12 @@
 //! A sanity check for the `floor` benchmark. The floor should not exceed one flush by three
 //! concurrent writers plus two loopback round trips, with a 15% margin. A slower result is not a
-//! valid baseline.
+//! valid baseline. `hosts` uses the same two measurements to compare its hosts.
 
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
 use crate::latency::Latencies;
 use std::error::Error;
 use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::thread;
@@ -21,14 +21,15 @@ const MARGIN: f64 = 1.15;
 
 /// Measures the highest plausible baseline latency for this machine, in microseconds.
 pub(super) fn measure_us(dir: &Path) -> Result<f64, Box<dyn Error>> {
-    let flush = flushes(dir)?.quantile_us(0.5);
-    let round_trip = round_trips()?.quantile_us(0.5);
+    let flush = flushes(dir, WRITERS)?.quantile_us(0.5);
+    let echo = start_echo(([127, 0, 0, 1], 0).into())?;
+    let round_trip = round_trips(TcpStream::connect(echo)?)?.quantile_us(0.5);
     Ok(MARGIN * (flush + 2.0 * round_trip))
 }
 
-/// Measures the latency of writing and flushing one block, with three threads on separate files.
-fn flushes(dir: &Path) -> Result<Latencies, Box<dyn Error>> {
-    let files = (0..WRITERS).map(|_| disk::prepare(dir));
+/// Measures the latency of writing and flushing one block, with a file for each of the writers.
+pub(crate) fn flushes(dir: &Path, writers: usize) -> Result<Latencies, Box<dyn Error>> {
+    let files = (0..writers).map(|_| disk::prepare(dir));
     let files = files.collect::<Result<Vec<_>, _>>()?;
     let write = |file: &std::fs::File| {
         repeat(|number| {
@@ -48,20 +49,27 @@ fn flushes(dir: &Path) -> Result<Latencies, Box<dyn Error>> {
     })
 }
 
-/// Measures the round-trip time of a frame over loopback TCP.
-fn round_trips() -> io::Result<Latencies> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    let mut client = TcpStream::connect(listener.local_addr()?)?;
-    let mut server = listener.accept()?.0;
-    client.set_nodelay(true)?;
-    server.set_nodelay(true)?;
-    thread::spawn(move || {
-        // Respond until the client disconnects.
+/// Starts a thread that responds to the frames of one connection, and returns its address.
+pub(crate) fn start_echo(address: SocketAddr) -> io::Result<SocketAddr> {
+    let listener = TcpListener::bind(address)?;
+    let bound = listener.local_addr()?;
+    thread::spawn(move || -> io::Result<()> {
+        let mut server = listener.accept()?.0;
+        drop(listener);
+        server.set_nodelay(true)?;
         let mut frame = [0; FRAME_BYTES];
-        while server.read_exact(&mut frame).is_ok() {
-            let _ = server.write_all(&frame[..RESPONSE_BYTES]);
+        loop {
+            server.read_exact(&mut frame)?;
+            server.write_all(&frame[..RESPONSE_BYTES])?;
         }
     });
+    Ok(bound)
+}
+
+/// Measures the round-trip time of a frame, on a connection to a thread of [`start_echo`].
+pub(crate) fn round_trips(mut client: TcpStream) -> io::Result<Latencies> {
+    client.set_nodelay(true)?;
+    client.set_read_timeout(Some(super::TIMEOUT))?;
     repeat(|_| {
         client.write_all(&[0; FRAME_BYTES])?;
         client.read_exact(&mut [0; RESPONSE_BYTES])

@@ -50,7 +50,7 @@ struct Member {
 pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Result<(), Box<dyn Error>> {
     let ring = Ring::new(&RingConfig {
         entries: 32,
-        ..RingConfig::default()
+        ..RingConfig::available()
     })?;
     let file = Arc::new(disk::prepare(dir)?.into());
     let mut peers: Vec<Arc<OwnedFd>> = vec![Arc::new(sockets.accept()?.into())];

@@ -1,6 +1,8 @@
 //! The process that `hosts` starts in its scratch directory on each host. It reads one request in
 //! JSON from each line of its input, and answers each with one line.
 
+use super::survey::Timing;
+use crate::floor::bound;
 use crate::key_calls::Outcome;
 use crate::processes::output_of;
 use crate::{flame, machine};
@@ -31,6 +33,12 @@ pub(super) enum Request {
     Listen(Vec<SocketAddr>),
     /// Checks that these addresses accept connections.
     Connect(Vec<SocketAddr>),
+    /// Responds with the [`Timing`] of a small write and its fsync, in JSON.
+    TimeFsync,
+    /// Serves one measurement of round trips on this address.
+    Echo(SocketAddr),
+    /// Responds with the [`Timing`] of a round trip to this address, in JSON.
+    TimeRoundTrip(SocketAddr),
     /// Starts a member of the floor with these arguments, and waits until it listens.
     StartFloor(Vec<String>),
     /// Runs `quorate` with these arguments to its end.
@@ -60,6 +68,7 @@ pub(super) struct Facts {
     pub(super) machine: String,
     pub(super) version: String,
     pub(super) free_bytes: u64,
+    pub(super) has_uring: bool,
     /// The local address of the ssh connection, if there is one.
     pub(super) ssh_address: Option<IpAddr>,
 }
@@ -117,12 +126,27 @@ pub(super) fn connect_to_all(addresses: &[SocketAddr]) -> Outcome<()> {
     Ok(())
 }
 
+pub(super) fn time_round_trip(address: SocketAddr) -> Outcome<Timing> {
+    let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+    Ok(Timing::of(&bound::round_trips(stream)?))
+}
+
 impl Agent {
     fn handle(&mut self, request: Request) -> Outcome<String> {
         match request {
             Request::Describe => return Ok(serde_json::to_string(&describe()?)?),
             Request::Listen(addresses) => self.listen(&addresses)?,
             Request::Connect(addresses) => connect_to_all(&addresses)?,
+            Request::TimeFsync => {
+                let flushes = bound::flushes(&std::env::current_dir()?, 1)?;
+                return Ok(serde_json::to_string(&Timing::of(&flushes))?);
+            }
+            Request::Echo(address) => {
+                bound::start_echo(address)?;
+            }
+            Request::TimeRoundTrip(address) => {
+                return Ok(serde_json::to_string(&time_round_trip(address)?)?);
+            }
             Request::StartFloor(arguments) => self.start_floor(&arguments)?,
             Request::Run(arguments) => self.run_command(&arguments)?,
             Request::StartVoter { slot, arguments } => {
@@ -216,6 +240,7 @@ fn describe() -> Outcome<Facts> {
     Ok(Facts {
         machine: machine::describe(&std::env::current_dir()?)?,
         version: output_of(quorate().arg("--version"))?.trim().to_owned(),
+        has_uring: machine::has_uring(),
         free_bytes: space.f_bavail * space.f_frsize,
         ssh_address: connection
             .split(' ')

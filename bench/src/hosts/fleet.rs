@@ -3,8 +3,9 @@
 //! Each host has five ports of its own, so that one machine can stand in for several hosts. One is
 //! for the floor, and two are for each of the two quorums that can run at once (the *slots*).
 
-use super::agent::{CONNECT_TIMEOUT, Request, connect_to_all};
+use super::agent::{CONNECT_TIMEOUT, Request, connect_to_all, time_round_trip};
 use super::remote::Remote;
+use super::survey::{LINKS, Survey, Timing};
 use crate::commit::Plan;
 use crate::default_quorum::Addresses;
 use crate::floor;
@@ -72,6 +73,27 @@ impl Fleet {
         self.check()
             .err()
             .map_or_else(|| error.to_string(), |cause| cause.to_string())
+    }
+
+    /// Measures each disk and each link by itself, while nothing else runs.
+    pub(super) fn survey(&self, names: [String; 3]) -> Outcome<Survey> {
+        let time = |host: usize, request| -> Outcome<Timing> {
+            Ok(serde_json::from_str(&self.hosts[host].ask(&request)?)?)
+        };
+        let echo = |host: usize| {
+            let address = self.address(host, FLOOR_PORT);
+            self.hosts[host]
+                .ask(&Request::Echo(address))
+                .map(|_| address)
+        };
+        let fsync = |host| time(host, Request::TimeFsync);
+        let link = |(from, to)| time(from, Request::TimeRoundTrip(echo(to)?));
+        Ok(Survey {
+            names,
+            fsyncs: [fsync(0)?, fsync(1)?, fsync(2)?],
+            links: [link(LINKS[0])?, link(LINKS[1])?, link(LINKS[2])?],
+            client: time_round_trip(echo(0)?)?,
+        })
     }
 
     pub(super) fn run_floor(&self, engine: &str, plan: &Plan) -> Outcome<Latencies> {

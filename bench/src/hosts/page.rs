@@ -17,11 +17,19 @@ img { width: 100%; }
 table { border-collapse: collapse; margin: 1em 0; display: block; overflow-x: auto; }
 th, td { border-bottom: 1px solid #ccc; padding: .25em 1.5em .25em 0; text-align: left; }
 .failure { background: #fde7e7; padding: 1em; white-space: pre-wrap; }
+.finding { background: #fdf1d8; padding: .6em 1em; font-weight: bold; }
 </style>
 <h1>Quorate on three hosts</h1>
-<p>Each figure is a median. If its runs differed, their range follows. A dash or a missing point
-means that the load was out of reach, or that a run had too few commits for that percentile.</p>
 "#;
+
+/// The start of the notice on the page of a run that has not finished.
+const UNFINISHED: &str = "<p class=\"failure\">The run ";
+
+/// Returns whether `html` is a page of a run that failed or was interrupted.
+pub(super) fn is_unfinished(html: &str) -> bool {
+    html.strip_prefix(HEAD)
+        .is_some_and(|body| body.starts_with(UNFINISHED))
+}
 
 pub(super) struct Page {
     body: String,
@@ -50,6 +58,14 @@ impl Page {
 
     pub(super) fn paragraph(&mut self, text: &str) {
         self.element("p", text);
+    }
+
+    pub(super) fn finding(&mut self, text: &str) {
+        self.body += &format!("<p class=\"finding\">{}</p>\n", escape(text));
+    }
+
+    pub(super) fn append(&mut self, other: &Self) {
+        self.body += &other.body;
     }
 
     pub(super) fn table(&mut self, table: &Table) {
@@ -91,13 +107,9 @@ impl Page {
         );
     }
 
-    pub(super) fn finish(self, failure: Option<&str>) -> String {
-        let notice = failure.map(|cause| {
-            format!(
-                "<p class=\"failure\">The run ended early: {}</p>\n",
-                escape(cause)
-            )
-        });
+    /// Returns the HTML. `unfinished` continues the sentence "The run", if steps are missing.
+    pub(super) fn finish(self, unfinished: Option<&str>) -> String {
+        let notice = unfinished.map(|state| format!("{UNFINISHED}{}</p>\n", escape(state)));
         format!("{HEAD}{}{}</html>\n", notice.unwrap_or_default(), self.body)
     }
 }

@@ -113,7 +113,7 @@ impl Disk {
     fn open(bytes: u64, dir: &Path) -> Result<Self, Box<dyn Error>> {
         let mut ring = Ring::new(&RingConfig {
             entries: 16,
-            ..RingConfig::default()
+            ..RingConfig::available()
         })?;
         let file: Arc<OwnedFd> = Arc::new(zeroed(&dir.join("overlap"), FILE_BYTES)?.into());
         let mut data = AlignedBuf::contiguous(bytes as usize);

@@ -1,10 +1,11 @@
 //! Compares the storage engine with the bare ring for one workload, in alternating blocks.
 
+use super::Arguments;
 use super::raw::Raw;
 use super::shape::Shape;
-use super::{Arguments, ENGINE};
 use crate::latency::Latencies;
 use crate::latency::median;
+use crate::machine::io_engine;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
 use quorate_storage::LogConfig;
@@ -86,7 +87,7 @@ pub(crate) fn compare(
     config.group_bytes_max = (group_bytes as usize).max(4096);
     // Use an equally large file, because rewriting a few blocks would benefit from device caches.
     let raw_bytes = config.segment_bytes.next_multiple_of(4096);
-    let mut engine = LoneLog::open(config, ENGINE, arguments.flush_method)?;
+    let mut engine = LoneLog::open(config, io_engine(), arguments.flush_method)?;
     engine.prepare()?;
     let mut raw = Raw::open(&dir.join("raw"), raw_bytes, 2 << 20, arguments.flush_method)?;
     let (mut by_engine, mut by_raw) = (Side::default(), Side::default());

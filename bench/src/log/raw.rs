@@ -33,10 +33,9 @@ impl Raw {
         method: FlushMethod,
     ) -> Result<Self, Box<dyn Error>> {
         let mut ring = Ring::new(&RingConfig {
-            engine: super::ENGINE,
             entries: 16,
             disk_threads: method.needs_disk_threads(),
-            ..RingConfig::default()
+            ..RingConfig::available()
         })?;
         let file: Arc<OwnedFd> = Arc::new(zeroed(path, file_bytes)?.into());
         let mut data = AlignedBuf::contiguous((group_bytes_max + BLOCK) as usize);

@@ -1,8 +1,9 @@
 //! Measures the latency of the first append after a segment roll, and the effect of preallocating
 //! the next segment on other appends.
 
-use super::{ENGINE, shape};
+use super::shape;
 use crate::latency::{Latencies, median};
+use crate::machine::io_engine;
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
 use quorate_storage::disk_io::FlushMethod;
@@ -50,7 +51,7 @@ pub(crate) fn measure(
     let log_dir = dir.join("rolls");
     let mut config = LogConfig::new(log_dir.clone(), [1; 16]);
     config.segment_bytes = SEGMENT_BYTES;
-    let mut log = LoneLog::open(config, ENGINE, method)?;
+    let mut log = LoneLog::open(config, io_engine(), method)?;
     log.prepare()?;
     let shape = shape::Shape {
         record_bytes: 1024,

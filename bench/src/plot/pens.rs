@@ -29,7 +29,7 @@ const OTHERS: [RGBColor; 7] = [
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Pen {
     pub(super) colour: RGBColor,
-    /// Whether an earlier line has this colour, so that this one must be dashed or lighter.
+    /// Whether an earlier line shows the same system, so that this one is dashed or lighter.
     pub(super) is_variant: bool,
 }
 
@@ -44,6 +44,12 @@ pub(super) fn choose<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Pen> {
             is_variant: pens.iter().any(|pen| pen.colour == colour),
         });
     }
+    // A plot that only compares variants of one system has colours to spare.
+    if pens.iter().skip(1).all(|pen| pen.is_variant) {
+        for (pen, colour) in pens.iter_mut().zip(OTHERS).skip(1) {
+            pen.colour = colour;
+        }
+    }
     pens
 }
 
@@ -51,6 +57,12 @@ pub(super) fn choose<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Pen> {
 mod tests {
     use super::*;
     use crate::names::{AERON, KAFKA, KAFKA_UNFLUSHED, QUORATE};
+
+    #[test]
+    fn two_variants_that_are_alone_in_a_plot_differ_in_colour() {
+        let pens = choose(["Quorate, fused", "Quorate, split"].into_iter());
+        assert_ne!(pens[0].colour, pens[1].colour);
+    }
 
     #[test]
     fn a_system_keeps_its_colour_at_any_place_in_a_plot() {

@@ -1,10 +1,10 @@
 //! The report that compares the storage engine with a bare ring.
 
 use super::{Report, list, number, origin::Origin, words};
+use crate::machine::io_engine;
 use crate::{flame, table};
 use quorate_engine::start::flush_probe;
 use quorate_engine::start::flush_probe::Choice;
-use quorate_ring::Engine;
 use serde_json::Value;
 use std::error::Error;
 use std::time::Duration;
@@ -66,7 +66,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
     let dir = &report.arguments.dir;
     let measured = Measured {
         log: report.measure(&log)?,
-        methods: flush_probe::probe(dir, Engine::Uring, METHODS_MEASURED)?,
+        methods: flush_probe::probe(dir, io_engine(), METHODS_MEASURED)?,
         open: report.measure(&["open"])?,
     };
     let drawn = flame::draw(

@@ -1,6 +1,7 @@
 //! Runs `quorate-bench` for its tests.
 
 use serde_json::Value;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 pub(crate) const BENCH: &str = env!("CARGO_BIN_EXE_quorate-bench");
@@ -29,4 +30,12 @@ pub(crate) fn bench(arguments: &[&str]) -> Value {
     command.args(arguments).arg("--json");
     command.current_dir(env!("CARGO_TARGET_TMPDIR"));
     serde_json::from_str(&printed_by(&mut command)).unwrap()
+}
+
+/// Builds a program in `dir` that runs its arguments without io_uring, and returns its path.
+pub(crate) fn build_without_uring(dir: &Path) -> PathBuf {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/long/without_uring.c");
+    let program = dir.join("without-uring");
+    succeeds(Command::new("cc").args([source, "-o"]).arg(&program));
+    program
 }

@@ -1,6 +1,6 @@
 //! Tests `hosts` through real ssh servers.
 
-use crate::common::{BENCH, succeeds};
+use crate::common::{BENCH, build_without_uring, succeeds};
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 use std::fs;
 use std::path::Path;
@@ -9,6 +9,7 @@ use std::process::Command;
 #[test]
 fn three_hosts_are_measured_and_left_as_they_were() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    build_without_uring(dir.path());
     let mut script = Command::new("timeout");
     script.args("--signal=KILL 600 unshare --net --pid --mount-proc --kill-child sh".split(' '));
     script.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/long/hosts.sh"));
@@ -21,6 +22,10 @@ fn three_hosts_are_measured_and_left_as_they_were() {
         "Quorate, baseline pull",
         "Quorate, split",
         "ms passed",
+        "</h1>\n<h2>Conclusion",
+        "host 2 (root@10.77.0.2) and host 3",
+        "<td>io_uring<",
+        "<td>threads<",
         "it's &lt;b> $HOME 2",
     ] {
         assert!(page.contains(text), "the page lacks {text}");

@@ -26,7 +26,9 @@ for number in 1 2 3; do
   ip -n host$number address add 10.77.0.$number/24 dev eth0
   ip -n host$number link set eth0 up
   ip -n host$number link set lo up
-  ip netns exec host$number "$sshd" -f /dev/null -E "$PWD/sshd.log" -h "$PWD/key" \
+  # The third host has no io_uring.
+  restriction=$([ $number != 3 ] || echo ./without-uring)
+  ip netns exec host$number $restriction "$sshd" -f /dev/null -E "$PWD/sshd.log" -h "$PWD/key" \
     -o "AuthorizedKeysFile=$PWD/key.pub" -o StrictModes=no -o PasswordAuthentication=no \
     -o "PidFile=$PWD/sshd$number.pid"
   until [ -s sshd$number.pid ]; do sleep 0.05; done
@@ -45,17 +47,24 @@ is_clean() {
 }
 
 set -x
-"$@" --out complete
-is_clean
-
 # A failure shows the voter's own message.
 if "$@" --out failed --set quorate.cores=many 2> failure.txt; then exit 1; fi
 grep 'the voter has ended' failure.txt
 is_clean
 
 # Ctrl-C goes to the whole process group. A shell would start a background job with it ignored.
-setsid env --default-signal=INT "$@" --out interrupted &
+setsid env --default-signal=INT "$@" --out complete &
 until [ -d "$dir"/quorate-bench.*/voter-0 ]; do kill -0 $!; sleep 0.05; done
 kill -INT -$!
 wait
 until is_clean; do sleep 0.1; done
+grep 'was interrupted in step' complete/index.html
+grep 'write and fsync' complete/index.html
+
+# The next run replaces the interrupted one, but no run replaces a complete one.
+echo precious > complete/notes
+"$@" --out complete
+is_clean
+grep precious complete/notes
+if "$@" --out complete 2> failure.txt; then exit 1; fi
+grep 'is not empty' failure.txt

@@ -1,6 +1,33 @@
 //! Smoke tests of the `echo`, `commit`, `compare`, `settings` and `volumes` benchmarks.
 
-use crate::common::bench;
+use crate::common::{BENCH, bench, build_without_uring};
+use std::net::TcpListener;
+use std::process::Command;
+
+#[test]
+fn commit_needs_no_io_uring_and_leaves_the_quorum_of_the_variable_alone() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let named = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = named.local_addr().unwrap().to_string();
+    let output = Command::new(build_without_uring(dir.path()))
+        .args([BENCH, "commit", "--json", "--clients=1"])
+        .args(["--seconds=0.1", "--warmup-seconds=0"])
+        .env("QUORATE_BOOTSTRAP_SERVER", &address)
+        .current_dir(&dir)
+        .output()
+        .unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{said}");
+    for words in ["uses threads", &address, "a scratch quorum", "1 client:"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    let rows: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(rows[0]["version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(rows[0]["record_size"], 256);
+    assert!(rows[0]["target"].as_str().unwrap().contains("scratch"));
+    named.set_nonblocking(true).unwrap();
+    assert!(named.accept().is_err(), "the named quorum was contacted");
+}
 
 #[test]
 fn echo_answers_everybody() {

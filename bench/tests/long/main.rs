@@ -4,6 +4,7 @@ mod common;
 mod costs;
 mod existing;
 mod failover;
+mod flame;
 mod floor;
 mod hosts;
 mod kubernetes;
