@@ -463,7 +463,8 @@ impl ConnectionSet {
                     *last = LastRequest::default();
                     let socket = Arc::clone(&open.socket);
                     if !self.serve_http(index, &error) {
-                        self.warnings.broken(self.now, &*socket, &error);
+                        let reason = self.refuse_http(index, &error);
+                        self.warnings.broken(self.now, &*socket, reason);
                         self.stats.broken += 1;
                         self.close(index);
                     }

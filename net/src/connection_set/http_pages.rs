@@ -1,5 +1,5 @@
 //! Serves a few JSON documents over HTTP on a listener of the Kafka protocol, because installers
-//! of etcd poll its peer port.
+//! of etcd poll its peer port. A listener without documents responds that the port is wrong.
 //!
 //! The first four bytes of a GET request read as a frame length far above any limit. Such a request
 //! is therefore recognized only after the frame has been rejected, at no cost to other traffic.
@@ -9,10 +9,16 @@ use crate::ConnectionError;
 use quorate_security::Verdict;
 use quorate_wire::frame::FrameError;
 use quorate_wire::{ApiKey, ApiRequest};
+use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const GET: usize = u32::from_be_bytes(*b"GET ") as usize;
 const HEAD_BYTES_MAX: usize = 8 << 10;
+
+/// The first four bytes of the common HTTP requests.
+const METHODS: [[u8; 4]; 5] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"PRI "];
+const WRONG_PORT: &str = "the request is HTTP, but this port speaks the Kafka protocol. The status \
+    page, /metrics and /readyz are on admin.listener, whose default port is 9644";
 
 /// The documents that a listener serves, as pairs of a path and its JSON. Clones share them.
 #[doc(hidden)]
@@ -51,6 +57,35 @@ impl ConnectionSet {
     #[must_use]
     pub fn http_pages(&self) -> HttpPages {
         self.http_pages.clone()
+    }
+
+    /// Sends an HTTP error if an HTTP request has caused `error`. Returns the reason to log for
+    /// closing the connection.
+    pub(super) fn refuse_http<'a>(
+        &mut self,
+        index: u32,
+        error: &'a ConnectionError,
+    ) -> &'a dyn Display {
+        let ConnectionError::Frame(FrameError::TooLarge { length, .. }) = error else {
+            return error;
+        };
+        let is_http =
+            u32::try_from(*length).is_ok_and(|start| METHODS.contains(&start.to_be_bytes()));
+        if !is_http || !self.http_pages.lock().is_empty() {
+            return error;
+        }
+        if let Some(open) = self.slots[index as usize].open.as_mut()
+            && open.account().answers == 0
+        {
+            let response = format!(
+                "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\
+                 Connection: close\r\n\r\n{WRONG_PORT}\n",
+                WRONG_PORT.len() + 1
+            );
+            open.protocol.send_raw(response.as_bytes());
+            open.send_last_output();
+        }
+        &WRONG_PORT
     }
 
     /// Serves the HTTP request that has caused `error`, or waits for the rest of it. Returns

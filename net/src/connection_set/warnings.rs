@@ -1,6 +1,5 @@
 //! Rate-limited logging of connection failures, so that untrusted clients cannot flood the log.
 
-use crate::ConnectionError;
 use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
 use quorate_security::SecurityError;
@@ -31,7 +30,12 @@ impl Default for Warnings {
 
 impl Warnings {
     /// Logs that a connection is being closed for an invalid request.
-    pub(super) fn broken(&mut self, now: Instant, socket: impl AsFd, error: &ConnectionError) {
+    pub(super) fn broken(
+        &mut self,
+        now: Instant,
+        socket: impl AsFd,
+        error: &dyn std::fmt::Display,
+    ) {
         match self.broken.admit(now) {
             Some(suppressed) => {
                 let peer = peer_of(socket);

@@ -323,3 +323,15 @@ fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
     voter.stop(1)?;
     Ok(())
 }
+
+#[test]
+fn http_on_a_kafka_port_is_directed_to_the_admin_listener() -> TestResult {
+    let voter = voter().start()?;
+    for address in [voter.address(1), voter.peer_address(1)] {
+        let response = get(&address, "/metrics")?;
+        assert_eq!(response.status, 400);
+        assert!(response.body.contains("admin.listener"), "{response:?}");
+    }
+    voter.wait_for_log(1, &["the request is HTTP"]);
+    Ok(())
+}
