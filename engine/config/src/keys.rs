@@ -507,12 +507,13 @@ keys! {
     CORES = "quorate.cores", Kind::OneOf(&["auto", "fused", "split"]), Value("auto"),
         "Whether the raft loop and the log writer share one thread (`fused`) or have one each \
          (`split`). `auto` selects `split` on machines with at least four CPUs, because with fewer \
-         CPUs the wake-ups between the two threads slow down each commit.";
+         CPUs the wake-ups between the two threads slow down each commit. It also selects `split` \
+         if `quorate.pin.cpus` gives both loops an isolated CPU.";
     WAIT = "quorate.wait", Kind::OneOf(&["auto", "block", "adaptive"]), Value("auto"),
         "How an event loop waits for work. With `block`, the loop sleeps in the kernel at once. \
          With `adaptive`, it first polls for up to 30 microseconds, which saves wake-ups but uses \
          more CPU time. `auto` selects `adaptive` if the loops are split (`quorate.cores`) and \
-         there are at least four CPUs, and `block` otherwise.";
+         there are at least four CPUs or both loops have an isolated one, and `block` otherwise.";
     PIN_CPUS = "quorate.pin.cpus",
         Kind::Text("CPU numbers, separated by commas, none twice, or auto"),
         Derived("no pinning"),
@@ -520,7 +521,8 @@ keys! {
          second CPU is unused if the log writer shares the raft loop's thread (`quorate.cores`). \
          Further loops are not pinned. All other threads avoid the CPUs of pinned loops, if the \
          process has another CPU. With `auto`, each loop gets a physical core of its own, on one \
-         NUMA node among the CPUs that the process may use, and one core stays free.";
+         NUMA node among the CPUs that the process may use, and one core stays free. Isolated \
+         cores that share a cache are preferred.";
     CLIENT_LOOPS = "quorate.client.loops", count(0, 64), Value("0"),
         "The number of threads that serve client connections. With 0, the raft loop serves them. \
          With more threads, the raft loop no longer decodes requests and encodes responses of \
@@ -563,7 +565,7 @@ keys! {
          status page at `/`. The listener is read-only and has no authentication. With port 0, the \
          node picks a free port and logs it. An empty host means all interfaces. `none` turns the \
          listener off.";
-    COMMIT_SLOW = "commit.slow.ms", ms(0), Value("1000"),
+    COMMIT_SLOW = "commit.slow.ms", ms(0), Value("250"),
         "The threshold above which the node logs a commit as slow, along with its slowest stage. \
          The latency is measured from the receipt of the request to the response. At most one \
          commit is logged per second. 0 disables these messages.";

@@ -72,7 +72,10 @@ pub fn left_the_choice_a_node_and_its_clients_do_without_io_uring() -> TestResul
         voter.append("a line\n")?;
         voter.stop(1)?;
         let log = voter.log(1);
-        let warnings: Vec<_> = log.lines().filter(|line| line.contains("WARN")).collect();
+        let warnings: Vec<_> = log
+            .lines()
+            .filter(|line| line.contains("WARN") && !line.contains("a commit was slow"))
+            .collect();
         assert_eq!(warnings.len(), 1, "{log}");
         for word in [blamed, "a seccomp filter", "io.engine=threads"] {
             assert!(warnings[0].contains(word), "{word}: {}", warnings[0]);
