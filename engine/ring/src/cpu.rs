@@ -43,9 +43,7 @@ pub fn pin_to_cpu(cpu: usize) -> io::Result<()> {
 /// Fails if the threads cannot be listed or moved.
 #[doc(hidden)]
 pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
-    let mut others = sched_getaffinity(None)?;
-    let known = cpus.iter().filter(|cpu| **cpu < CpuSet::MAX_CPU);
-    known.for_each(|cpu| others.unset(*cpu));
+    let others = without(sched_getaffinity(None)?, cpus);
     if cpus.is_empty() || others.count() == 0 {
         return Ok(());
     }
@@ -61,10 +59,47 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     Ok(())
 }
 
+/// Moves all threads except `loops` off `cpus` again, after their affinity was reset from outside.
+/// No thread gains a CPU. Does nothing unless the process has called [`reserve_cpus`].
+pub fn renew_reservation(cpus: &[usize], loops: &[Pid]) {
+    if OTHERS.get().is_none() {
+        return;
+    }
+    let tasks = std::fs::read_dir("/proc/self/task").into_iter().flatten();
+    let ids =
+        tasks.filter_map(|task| Pid::from_raw(task.ok()?.file_name().to_str()?.parse().ok()?));
+    for id in ids.filter(|id| !loops.contains(id)) {
+        if let Ok(allowed) = sched_getaffinity(Some(id)) {
+            // This fails if the thread has ended or has no other CPU.
+            let _ = sched_setaffinity(Some(id), &without(allowed, cpus));
+        }
+    }
+}
+
+fn without(mut set: CpuSet, cpus: &[usize]) -> CpuSet {
+    let known = cpus.iter().filter(|cpu| **cpu < CpuSet::MAX_CPU);
+    known.for_each(|cpu| set.unset(*cpu));
+    set
+}
+
+/// Returns the CPUs for the kernel's workers of the calling thread: those of an unpinned thread.
+pub(crate) fn worker_cpus() -> Option<libc::cpu_set_t> {
+    let cpus = BEFORE_PINNING.get().or(sched_getaffinity(None).ok())?;
+    // SAFETY: a CPU set is an array of integers.
+    let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
+    let count = CpuSet::MAX_CPU.min(8 * size_of_val(&set));
+    for cpu in (0..count).filter(|cpu| cpus.is_set(*cpu)) {
+        // SAFETY: `cpu` is less than the number of bits in the set.
+        unsafe { libc::CPU_SET(cpu, &mut set) };
+    }
+    Some(set)
+}
+
 /// Returns a function with which a thread that the caller spawns leaves the caller's CPU. A thread
 /// spawned by a pinned loop would otherwise share that CPU.
-pub(crate) fn unpinning() -> impl FnOnce() + Send {
-    let cpus = OTHERS.get().copied().or(BEFORE_PINNING.get());
+pub fn unpinning() -> impl FnOnce() + Send {
+    let before = BEFORE_PINNING.get();
+    let cpus = before.map(|before| OTHERS.get().copied().unwrap_or(before));
     move || {
         if let Some(cpus) = cpus {
             let _ = sched_setaffinity(None, &cpus);

@@ -19,8 +19,8 @@
 //!   API safe, and lets the other crates do without `unsafe`.
 //! - Every operation yields exactly one completion, even if cancelled. The exception is accept,
 //!   which also yields one per connection.
-//! - Disk operations may run in any order unless linked. They are never retried, because a
-//!   successful fsync after a failed one proves nothing.
+//! - Disk operations may run in any order unless linked. An fsync that has run is never retried,
+//!   because a successful fsync after a failed one proves nothing.
 //! - A ring belongs to one thread. Other threads interrupt its wait through a [`Waker`].
 //!
 //! # Example
@@ -78,6 +78,8 @@ mod write_back;
 pub use buffer::{AlignedBuf, BUFFER_ALIGNMENT};
 pub use completion::{Completion, CompletionKind, Counters, Wait};
 pub use cpu::{give_way_to_loops, pin_to_cpu, reserve_cpus, run_only_when_idle};
+#[doc(hidden)]
+pub use cpu::{renew_reservation, unpinning};
 #[doc(hidden)]
 pub use lease::is_open_elsewhere;
 #[doc(hidden)]

@@ -229,6 +229,30 @@ impl Ring {
         }
     }
 
+    /// Starts a disk thread in advance, so that disk operations still run when the host allows no
+    /// more threads.
+    ///
+    /// # Errors
+    /// Fails if the thread cannot be started.
+    #[doc(hidden)]
+    pub fn reserve_disk_thread(&mut self) -> io::Result<()> {
+        match &mut self.backend {
+            Backend::Uring(uring) => uring.reserve_disk_thread(),
+            Backend::Threads(threads) => threads.reserve_disk_thread(),
+        }
+    }
+
+    /// Returns the number of disk operations that went to a disk thread because io_uring lacked a
+    /// worker or memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rerouted(&self) -> u64 {
+        match &self.backend {
+            Backend::Uring(uring) => uring.rerouted,
+            Backend::Threads(_) => 0,
+        }
+    }
+
     /// Registers the most frequently used file with io_uring, replacing the previous one. A
     /// registered file stays open until replaced. Registration is skipped while disk operations are
     /// in flight.

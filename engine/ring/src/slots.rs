@@ -39,6 +39,8 @@ pub(crate) struct Slot {
     /// Whether the operation has entered the submission queue, so that the kernel may access its
     /// memory.
     pub(crate) submitted: bool,
+    /// Whether the operation is part of a linked chain on io_uring.
+    pub(crate) is_chained: bool,
     /// The ring iteration in which the operation was submitted.
     pub(crate) turn: u64,
 }
@@ -62,6 +64,7 @@ impl Slots {
             op,
             user,
             submitted: false,
+            is_chained: false,
             turn: 0,
         })
     }
@@ -72,6 +75,7 @@ impl Slots {
             op,
             user,
             submitted: true,
+            is_chained: false,
             turn,
         })
     }

@@ -83,6 +83,11 @@ impl Threads {
         }
     }
 
+    /// See [`Ring::reserve_disk_thread`](crate::Ring::reserve_disk_thread).
+    pub(crate) fn reserve_disk_thread(&mut self) -> io::Result<()> {
+        self.disk.reserve()
+    }
+
     pub(crate) fn waker(&self) -> Waker {
         self.wake.waker()
     }

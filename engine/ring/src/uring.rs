@@ -20,8 +20,8 @@
 //!   `GETEVENTS`, which every enter sets.
 //! - After a failed enter, entries stay in the submission queue for the next iteration.
 //!
-//! Every operation except accept yields exactly one completion, and disk operations are never
-//! retried.
+//! Every operation except accept yields exactly one completion, and a flush that has run is never
+//! retried. The `pool` module handles disk operations that the kernel could not start.
 
 use crate::buffer::AlignedBuf;
 use crate::completion::{Completion, Counters};
@@ -32,6 +32,7 @@ use crate::threads::disk::{Disk, Step};
 use crate::waker::{WakeState, Waker};
 use entry::Entry;
 use io_uring::IoUring;
+use pool::Offload;
 use registered::Registered;
 use std::collections::VecDeque;
 use std::io;
@@ -39,31 +40,9 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 mod entry;
+mod pool;
 mod registered;
 mod turn;
-
-/// A disk thread pool and the operations to submit to it in the next iteration.
-struct Offload {
-    disk: Disk,
-    steps: Vec<Step>,
-    /// Whether new disk operations go to the pool.
-    is_on: bool,
-}
-
-impl Offload {
-    fn new(waker: Waker) -> Offload {
-        Offload {
-            disk: Disk::new(waker),
-            steps: Vec::new(),
-            is_on: true,
-        }
-    }
-
-    fn turn(&mut self, out: &mut Vec<Completion>) {
-        self.disk.submit(&mut self.steps, out);
-        self.disk.collect(out);
-    }
-}
 
 /// The io_uring backend, which only its creating thread may use (`IORING_SETUP_SINGLE_ISSUER`).
 ///
@@ -78,6 +57,12 @@ pub(crate) struct Uring {
     without: Option<Facility>,
     /// The thread pool for disk operations, if they bypass io_uring.
     offload: Option<Offload>,
+    /// A started pool that has not been needed yet, and so costs an iteration nothing.
+    standby: Option<Disk>,
+    /// See [`Ring::rerouted`](crate::Ring::rerouted).
+    pub(crate) rerouted: u64,
+    /// Whether the ring is being dropped, and has cancelled its operations itself.
+    is_closing: bool,
     slots: Slots,
     backlog: VecDeque<Pending>,
     /// Length of the incomplete linked chain at the end of `backlog`.
@@ -116,12 +101,21 @@ impl Uring {
     /// Opens an io_uring for the calling thread.
     pub(crate) fn new(config: &RingConfig) -> Result<Uring, RingError> {
         let uring = setup::open(config)?;
+        // The kernel's workers do not inherit the affinity. A refusal affects only their placement.
+        if let Some(cpus) = crate::cpu::worker_cpus() {
+            let _ = uring.submitter().register_iowq_aff(&cpus);
+        }
         // Two completion slots are reserved, for the wake-up read and a cancellation.
         let wake = WakeState::new()?;
         let bounded_max = uring.params().cq_entries() as usize - 2;
         Ok(Uring {
             uring,
-            offload: config.disk_threads.then(|| Offload::new(wake.waker())),
+            offload: config
+                .disk_threads
+                .then(|| Offload::new(Disk::new(wake.waker()), true)),
+            standby: None,
+            rerouted: 0,
+            is_closing: false,
             registered: Registered::default(),
             writes_in_workers: false,
             without: config.without,
@@ -200,17 +194,6 @@ impl Uring {
         self.counters
     }
 
-    /// See [`Ring::use_disk_threads`](crate::Ring::use_disk_threads).
-    pub(crate) fn use_disk_threads(&mut self, is_on: bool) {
-        if is_on && self.offload.is_none() {
-            let mut offload = Offload::new(self.wake.waker());
-            self.offload = offload.disk.ensure_workers(1).is_ok().then_some(offload);
-        }
-        if let Some(offload) = &mut self.offload {
-            offload.is_on = is_on;
-        }
-    }
-
     /// Queues an operation for the next submission. With `link`, the following operation starts
     /// only if this one fully succeeds.
     ///
@@ -219,8 +202,8 @@ impl Uring {
     #[inline(always)]
     pub(crate) fn push(&mut self, mut op: Op, user: u64, link: bool) {
         if let Some(offload) = &mut self.offload
-            && offload.is_on
             && op.is_disk_io()
+            && offload.takes_next(link)
         {
             offload.steps.push(Step { op, user, link });
             return;
@@ -239,6 +222,7 @@ impl Uring {
     #[inline(never)]
     fn defer(&mut self, op: Op, user: u64, link: bool) {
         let key = self.slots.insert(op, user);
+        self.slots.get_mut(key).is_chained = link || self.open_chain > 0;
         self.backlog.push_back(Pending { key, link });
         self.open_chain = if link { self.open_chain + 1 } else { 0 };
         let chain_max = self.uring.params().sq_entries() as usize;

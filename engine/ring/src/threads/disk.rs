@@ -96,11 +96,16 @@ impl Disk {
         }
     }
 
+    /// Spawns the first worker thread unless it exists. From then on, no submission fails.
+    pub(crate) fn reserve(&mut self) -> io::Result<()> {
+        self.ensure_workers(usize::from(self.workers.is_empty()))
+    }
+
     /// Spawns worker threads until `chains` of them are available or the pool is at its size limit.
     /// A chain is a sequence of linked disk operations that one thread runs in order.
     ///
     /// Fails only if spawning fails and the pool has no thread at all.
-    pub(crate) fn ensure_workers(&mut self, chains: usize) -> io::Result<()> {
+    fn ensure_workers(&mut self, chains: usize) -> io::Result<()> {
         let idle = self.shared.queue().idle;
         let missing = chains.saturating_sub(idle);
         for _ in 0..missing.min(WORKERS_MAX - self.workers.len()) {

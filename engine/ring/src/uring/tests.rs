@@ -378,8 +378,83 @@ fn a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps() {
     assert!(out.is_empty());
 }
 
+/// Ends `op` with `errno` as if the kernel had, and returns the error that the caller sees.
+fn error_after(ring: &mut Uring, op: Op, errno: i32) -> Option<i32> {
+    let key = ring.slots.insert_submitted(op, 1, 0);
+    ring.in_flight += 1;
+    ring.bounded_in_flight += 1;
+    let mut out = Vec::new();
+    ring.complete(key, -errno, 0, &mut out);
+    match out.pop().unwrap_or_else(|| run(ring, 1).remove(0)).kind {
+        CompletionKind::Wrote { result, .. } => result.err()?.raw_os_error(),
+        CompletionKind::Flushed(result) => result.err()?.raw_os_error(),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn only_an_operation_that_cannot_have_flushed_is_rerouted() {
+    let mut ring = tiny();
+    for errno in 1..=libc::EHWPOISON {
+        let file = scratch_file();
+        let write = |dsync| Op::Write {
+            file: file.clone(),
+            position: 0,
+            buf: block(7),
+            dsync,
+        };
+        let expected = Some(errno).filter(|errno| *errno != libc::ECANCELED);
+        let flush = Op::Flush { file: file.clone() };
+        assert_eq!(error_after(&mut ring, flush, errno), expected);
+        assert_eq!(error_after(&mut ring, write(true), errno), expected);
+        let expected = expected.filter(|errno| *errno != libc::ENOMEM);
+        assert_eq!(error_after(&mut ring, write(false), errno), expected);
+        assert_eq!(contents(&file) == [7; 4096], expected.is_none());
+    }
+    assert_eq!(ring.rerouted, 4);
+}
+
+fn a_rerouted_flush_that_fails_reports_its_own_error() {
+    let file = Arc::new(File::open("/dev/null").unwrap().into());
+    let error = error_after(&mut tiny(), Op::Flush { file }, libc::ECANCELED);
+    assert_eq!(error, Some(libc::EINVAL));
+}
+
+fn operations_return_to_the_kernel_between_two_chains() {
+    let mut ring = tiny();
+    let file = scratch_file();
+    error_after(&mut ring, Op::Flush { file: file.clone() }, libc::ECANCELED);
+    ring.offload.as_mut().unwrap().bypassing = 1;
+    for pooled in [2, 0] {
+        ring.write(&file, 0, block(7), 1, true);
+        ring.fdatasync(&file, 2);
+        assert_eq!(ring.offload.as_ref().unwrap().steps.len(), pooled);
+        run(&mut ring, 2);
+    }
+}
+
+fn kernel_workers_stay_within_the_affinity_of_their_thread() {
+    use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+    let mut only = CpuSet::new();
+    only.set(sched_getcpu());
+    sched_setaffinity(None, &only).unwrap();
+    let mut ring = tiny();
+    ring.fdatasync(&scratch_file(), 1);
+    run(&mut ring, 1);
+    // Other tests have workers too, and in a PID namespace no name identifies the owner.
+    let mut tasks = std::fs::read_dir("/proc/self/task").unwrap().flatten();
+    assert!(tasks.any(|task| {
+        let read = |file| std::fs::read_to_string(task.path().join(file)).unwrap_or_default();
+        let allowed = format!("Cpus_allowed_list:\t{}\n", sched_getcpu());
+        read("comm").starts_with("iou-wrk") && read("status").contains(&allowed)
+    }));
+}
+
 pub(crate) fn all() -> Vec<crate::harness::Trial> {
     tests![IO_URING:
+        only_an_operation_that_cannot_have_flushed_is_rerouted,
+        a_rerouted_flush_that_fails_reports_its_own_error,
+        operations_return_to_the_kernel_between_two_chains,
+        kernel_workers_stay_within_the_affinity_of_their_thread,
         failed_enter_keeps_the_operation_and_its_buffer,
         every_operation_ends_once_though_every_third_enter_fails,
         every_flush_ends_though_its_submission_fails_and_the_queue_is_full,

@@ -7,6 +7,7 @@
 //! Wake-ups are a large part of a commit's cost, so unnecessary ones are avoided. Quiet sends do
 //! not end a wait, and the two small writes of a write group are awaited together.
 
+use super::pool::met_host_limit;
 use super::{Entry, Pending, Uring};
 use crate::clocks::monotonic_ns;
 use crate::completion::{Completion, CompletionKind, Wait};
@@ -420,7 +421,7 @@ impl Uring {
             self.backlog.push_back(Pending { key, link: false });
             return;
         }
-        let op = self.slots.remove(key).op;
+        let Slot { op, is_chained, .. } = self.slots.remove(key);
         self.in_flight -= 1;
         self.bounded_in_flight -= usize::from(op.is_disk_io());
         match op {
@@ -428,6 +429,9 @@ impl Uring {
             Op::Timer { after } => {
                 self.spare_timers.push(after);
                 self.timers.retain(|(timer, _)| *timer != key);
+            }
+            op if met_host_limit(&op, result) && !is_chained && !self.is_closing => {
+                self.reroute(op, user, out);
             }
             op => {
                 if let Some(kind) = op.finish(result) {
@@ -476,6 +480,7 @@ impl Uring {
 
 impl Drop for Uring {
     fn drop(&mut self) {
+        self.is_closing = true;
         let _ = self.wait_for_kernel();
         if self.in_flight > self.unsubmitted() {
             // The kernel may still write into these buffers, so leak them.

@@ -9,12 +9,14 @@ mod harness;
 mod common;
 mod files;
 mod forbidden;
+mod limits;
 mod sockets;
 mod wakers;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    limits::serve_as_child();
     if forbidden::serves_as_child() {
         return ExitCode::SUCCESS;
     }
@@ -22,6 +24,7 @@ fn main() -> ExitCode {
         files::all(),
         files::of_io_uring(),
         forbidden::all(),
+        limits::all(),
         sockets::all(),
         wakers::all(),
     ])
