@@ -1,6 +1,8 @@
 //! Leader discovery. Nodes are queried in staggered, overlapping attempts, so that a hung node only
 //! briefly delays the search.
 
+mod causes;
+
 use crate::error::{Address, ClientError};
 use crate::leader;
 use crate::options::ClientOptions;
@@ -10,7 +12,7 @@ use crate::successor::{PROBE_DELAY, Successor, poll_any};
 use crate::task::lock;
 use crate::transport::{Dialer, Transport};
 use quorate_raft::ErrorCode;
-use quorate_wire::ListenerKind;
+use quorate_wire::{ApiKey, ListenerKind};
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -49,6 +51,7 @@ struct Route {
     leader: Option<Address>,
     /// Index of the address to ask first while no leader is known.
     next_candidate: usize,
+    restored_at: Option<Instant>,
 }
 
 pub(crate) struct Discovery {
@@ -80,6 +83,11 @@ impl Discovery {
 
     pub(crate) fn topic(&self) -> &str {
         self.topic.get().unwrap_or(&self.settings.options.topic)
+    }
+
+    /// Returns when the client last followed the quorum into a restored or recovered log.
+    pub(crate) fn restored_at(&self) -> Option<Instant> {
+        lock(&self.route).restored_at
     }
 
     /// Returns the address to name in an error that no particular connection has caused.
@@ -154,6 +162,7 @@ impl Discovery {
             (0..candidates.len()).map(|turn| first.wrapping_add(turn) % candidates.len());
         let (mut attempts, mut open, mut next_at) = (Vec::new(), candidates.len(), began);
         let (mut last, mut refusal, mut has_response) = (ClientError::NoBootstrap, None, false);
+        let mut strangers = Vec::new();
         while open > 0 {
             if next_at <= Instant::now() {
                 attempts.extend(unasked.next().map(|index| ask(index, None)));
@@ -175,6 +184,9 @@ impl Discovery {
                 Err(error) if error.is_retriable() => {
                     tracing::debug!(%error, "no leader found yet");
                     self.settings.search.on_failure(&error);
+                    if error.is_other_log() && error.address() == Some(candidate) {
+                        strangers.push(candidate);
+                    }
                     if matches!(
                         error,
                         ClientError::NoLeader { .. } | ClientError::Server { .. }
@@ -192,6 +204,13 @@ impl Discovery {
                 Err(error) => return Err(error),
             }
         }
+        // One reused address proves nothing, while the client's own nodes may only be down.
+        let bootstrap = &self.settings.bootstrap;
+        let is_replaced = 2 * strangers.len() > candidates.len()
+            || !bootstrap.is_empty() && bootstrap.iter().all(|one| strangers.contains(&one));
+        if is_replaced && !has_response && last.is_other_log() {
+            last = last.into_final();
+        }
         let error = refusal.filter(|_| !has_response).unwrap_or(last);
         let former = lock(&self.route).leader.take();
         if let Some(leader) = former {
@@ -203,13 +222,18 @@ impl Discovery {
     /// Adopts what `address` has reported. Fails if that node belongs to a different log.
     fn learn(&self, reported: View, address: &Address) -> Result<(), ClientError> {
         if !reported.nodes.is_empty() {
-            let view = &mut lock(&self.route).view;
+            let mut route = lock(&self.route);
+            let view = &mut route.view;
+            let history = view.log.history;
             view.log.check_and_merge(
                 &reported.log,
                 address,
                 self.settings.bootstrap.contains(address),
             )?;
             view.nodes = reported.nodes;
+            if history != 0 && history != view.log.history {
+ route.restored_at = Some(Instant::now());
+}
         }
         Ok(())
     }
@@ -239,7 +263,7 @@ impl Discovery {
                 message,
                 ..
             } = &mut failure
-                && self.settings.search.lasts() >= Some(EXPLAIN_AFTER)
+                && self.is_search_long()
                 && let Some(causes) = leader::ask_for_causes(&mut transport, &topic).await
             {
                 *message = Some(format!(
@@ -256,15 +280,16 @@ impl Discovery {
         )?;
         view.nodes = cluster.addresses();
         let Some(leader) = cluster.leader().cloned() else {
-            return Err(ClientError::NoLeader {
+            let causes = self.ask_for_causes(address, &topic).await;
+            return Err(causes.unwrap_or_else(|| ClientError::NoLeader {
                 address: address.clone(),
-            });
+            }));
         };
-        let (mut topic_id, names_cluster) = (cluster.topic_id, !cluster.log.cluster.is_empty());
+        let mut topic_id = cluster.topic_id;
+        let mut leaders_log = cluster.log.clone();
         let mut successor =
             Successor::of(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
         if leader != *address {
-            self.settings.search.on_named(address, &leader);
             drop(transport);
             let connect = async {
                 let mut transport = Transport::connect(&leader, dialer, limit).await?;
@@ -275,16 +300,24 @@ impl Discovery {
                     topic = name;
                 }
                 // The address may be old.
-                if names_cluster {
                     let found = leader::ask(&mut transport, kind, &topic, limit).await?;
                     found.check(&leader)?;
                     view.log.check_and_merge(&found.log, &leader, false)?;
                     topic_id = found.topic_id;
-                }
+ leaders_log = found.log;
                 Ok(transport)
             };
-            transport = successor.unless_found(Duration::ZERO, connect).await?;
+            transport = {
+                let connect = std::pin::pin!(successor.unless_found(Duration::ZERO, connect));
+                self.connect_or_explain(address, &leader, &successor.topic, connect)
+                    .await?
+            };
             successor.topic.clone_from(&topic);
+        }
+        // Until its first commit, a new quorum cannot be told from any other.
+        let lacks_history = leaders_log.history != view.log.history && transport.serves(ApiKey::GetKey);
+        if kind == ListenerKind::Client && (leaders_log.cluster.is_empty() || lacks_history) {
+            return Err(leader::unidentified(&leader));
         }
         transport.complete_hints(limit).await?;
         Ok(Session {

@@ -21,14 +21,17 @@ mod http;
 pub mod inquiry;
 mod leader_view;
 mod log_metrics;
+mod loop_metrics;
 mod machine;
 mod process;
 mod prometheus;
+mod quorum_metrics;
 mod status;
 mod traffic_metrics;
 
 use crate::clock::Clock;
 use crate::latency::LatencyReport;
+use crate::metrics::loops::Loops;
 use crate::metrics::{BackgroundCounts, LogQueue, Metrics};
 #[cfg(feature = "released")]
 #[doc(hidden)]
@@ -41,10 +44,11 @@ use inquiry::{Inquirer, NodeStatus, Silence};
 use process::{FileCounter, LogFiles};
 use prometheus::Scrape;
 use quorate_net::peers::Traffic;
-use quorate_problems::{Problem, Problems};
+use quorate_problems::{Problems, describe};
 use quorate_raft::{Endpoint, NodeId};
 use quorate_replica::Now;
 use quorate_security::Guard;
+use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
 pub use status::ShownProblem;
 use std::net::TcpListener;
@@ -172,10 +176,17 @@ impl Pages {
             syncs,
             file_system,
             log_queue,
+            loops: Arc::default(),
             files: None,
             history: History::default(),
             asked: None,
         })))
+    }
+
+    /// Returns the list in which the node's event loops register their threads.
+    #[must_use]
+    pub fn loops(&self) -> Arc<Loops> {
+        Arc::clone(&self.lock().loops)
     }
 
     /// Returns the body of `/metrics`. May block briefly on the raft loop and on the disk.
@@ -207,12 +218,14 @@ impl Pages {
     fn run(&self, mut connections: Connections, is_over: fn() -> bool) {
         // Commits take priority over scrapes.
         quorate_ring::give_way_to_loops();
+        let loops = self.loops();
         let mut next_sample = Instant::now();
         while !is_over() {
             let begun = Instant::now();
             if begun >= next_sample {
                 let Listener { history, admin, .. } = &mut *self.lock();
                 history.take(admin.clock.read().wall_ms, &admin.metrics);
+                loops.sample(admin.clock.instant());
                 next_sample = begun + history::INTERVAL;
             }
             let respond = |request: &Request| self.lock().respond(request);
@@ -235,6 +248,7 @@ struct Listener {
     syncs: Arc<crate::metrics::Histogram>,
     file_system: FileSystemFacts,
     log_queue: fn() -> LogQueue,
+    loops: Arc<Loops>,
     /// The counter of log files, whose thread is started on first use.
     files: Option<FileCounter>,
     history: History,
@@ -269,6 +283,11 @@ impl Listener {
             "/readyz" => {
                 let now = self.ask();
                 let problems = self.admin.shared.problems.current(now.instant);
+                let mut problems: Vec<_> = problems.iter().map(DescribedProblem::from).collect();
+                problems.extend(loop_metrics::problems(
+                    &self.loops,
+                    self.admin.facts.node_id,
+                ));
                 health_response(&self.readiness(now), &problems, request.has("verbose"))
             }
             "/metrics" => Response::new(200, METRICS, self.metrics()),
@@ -336,6 +355,7 @@ impl Listener {
             shared: &self.admin.shared,
             traffic: &self.traffic,
             syncs: &self.syncs,
+            loops: &self.loops,
             log_queue: (self.log_queue)(),
             status: self.known(),
             last: self.admin.inquirer.last(),
@@ -343,7 +363,7 @@ impl Listener {
             groups: self.admin.inquirer.groups(),
             keys: self.admin.inquirer.keys(),
             machine: self.admin.inquirer.machine(),
-            uncounted_voters: self.admin.inquirer.uncounted_voters(),
+            details: self.admin.inquirer.details(),
             snapshot_failures: self.admin.inquirer.snapshot_failures(),
             files,
         }
@@ -368,6 +388,10 @@ impl Listener {
             status::Quorum::of(facts, last, replicas)
         });
         let own = self.admin.shared.problems.current(now.instant);
+        let lost_majority = self.admin.inquirer.details().lost_majority.as_ref();
+        let mut problems = status::problems(&own, problems_of_leader);
+        let misplaced = loop_metrics::problems(&self.loops, facts.node_id);
+        problems.extend(misplaced.into_iter().map(ShownProblem::from));
         json(&status::Status {
             version: env!("CARGO_PKG_VERSION"),
             node: status::Node {
@@ -380,7 +404,9 @@ impl Listener {
             live: health::liveness(now.instant, self.silence()).ok,
             ready: checks.iter().all(|check| check.ok),
             checks,
-            problems: status::problems(&own, problems_of_leader),
+            lost_majority: lost_majority.map(Into::into),
+            problems,
+            loops: self.loops.statuses(now.instant),
             quorum,
             latency: latency.unwrap_or_default(),
             groups: groups::Groups::of(self.admin.inquirer.groups()),
@@ -393,11 +419,12 @@ const PAGE: &str = include_str!("admin/page.html");
 
 /// Builds a health response: 200 if all checks pass, otherwise 503. Details are included on failure
 /// or if `verbose` is set. `problems` never affect the status code.
-fn health_response(checks: &[Check], problems: &[Problem], verbose: bool) -> Response {
+fn health_response(checks: &[Check], problems: &[DescribedProblem], verbose: bool) -> Response {
     let ok = checks.iter().all(|check| check.ok);
     let shown = checks.iter().filter(|check| verbose || !check.ok);
     let mut text: String = shown.map(Check::line).collect();
     let problems = problems.iter().filter(|_| verbose || !ok);
+    let problems = problems.map(|one| describe(&one.kind, one.node_id, &one.address, &one.text));
     text.extend(problems.map(|problem| format!("[!]{problem}\n")));
     text.push_str(if ok { "ok\n" } else { "not ok\n" });
     Response::text(if ok { 200 } else { 503 }, text)

@@ -8,6 +8,8 @@
 mod cell;
 mod histogram;
 mod labelled;
+#[doc(hidden)]
+pub mod loops;
 mod refusals;
 mod replication;
 mod stages;

@@ -51,6 +51,7 @@ pub struct Observer {
     read_fault_lines: Throttle,
     disks: DiskProblems,
     uncounted: Uncounted,
+    problems: Problems,
     disk_free: Option<u64>,
     /// The time until which the admin listener may read gauges without a new status request.
     read_until: Instant,
@@ -58,6 +59,7 @@ pub struct Observer {
     leader_view: Option<LeaderView>,
     latency: Sampler,
     page: Option<StatusPage>,
+    unflushed_bytes_max: usize,
 }
 
 /// The totals of the appends in the current loop iteration.
@@ -99,13 +101,15 @@ impl Observer {
             conflict_lines: CONFLICT_LINES,
             quota_level: QuotaLevel::Ample,
             uncounted: Uncounted::new(problems.clone()),
-            disks: DiskProblems::new(problems),
+            disks: DiskProblems::new(problems.clone()),
+            problems,
             disk_free: None,
             read_until: Instant(0),
             gauges_at: Instant(0),
             leader_view: None,
             latency: Sampler::default(),
             page: None,
+            unflushed_bytes_max: 0,
             read_fault_lines: READ_FAULT_LINES,
         }
     }
@@ -316,7 +320,8 @@ impl Observer {
     #[cfg(feature = "released")]
     pub(crate) fn replace_problems(&mut self, problems: Problems) {
         self.uncounted = Uncounted::new(problems.clone());
-        self.disks = DiskProblems::new(problems);
+        self.disks = DiskProblems::new(problems.clone());
+        self.problems = problems;
     }
 
     /// Records the idle time from `worked` to `now`, when the loop returns from the kernel.
@@ -368,6 +373,14 @@ impl Observer {
     #[must_use]
     pub fn with_page(self, page: Option<StatusPage>) -> Self {
         Self { page, ..self }
+    }
+
+    /// Sets the value of `log.unflushed.max.bytes`, which the metrics report.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_unflushed_bytes_max(mut self, bytes: usize) -> Self {
+        self.unflushed_bytes_max = bytes;
+        self
     }
 
     /// Explains the commit latency, given the round trip to each follower. Returns `None` unless
@@ -450,6 +463,8 @@ impl Observer {
                 uncounted_voters: raft.uncounted_voters(now.instant).count(),
                 is_majority_full: raft.is_majority_full(),
                 election_wait: replica.election_wait(now.instant),
+                lost_majority: replica.lost_majority(now.instant, &self.problems),
+                unflushed_bytes_max: self.unflushed_bytes_max,
                 failures,
                 groups,
                 latency,

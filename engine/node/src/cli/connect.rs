@@ -5,6 +5,7 @@ use super::advice::join_errors;
 use super::args::Access;
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions, Search};
+use quorate_problems::majority::LostMajority;
 use quorate_raft::Endpoint;
 use quorate_security::ClientSecurity;
 use quorate_terminal::logging;
@@ -55,9 +56,17 @@ fn report_slow_searches(search: &Search) {
         let is_long = search.lasts().is_some_and(|lasts| lasts >= NOTICE_DELAY);
         if is_long && !is_reported {
             let responses = search.answers();
-            let so_far = match responses.is_empty() {
-                true => "no address has responded yet".to_owned(),
-                false => join_errors(&responses),
+            let lost = responses.iter().find_map(|one| LostMajority::find_in(one));
+            let names_leader = responses.iter().any(|one| one.ends_with(" as the leader"));
+            let so_far = if let Some((summary, _)) = lost.and_then(|text| text.split_once(". ")) {
+                summary.to_owned()
+            } else if names_leader && search.lasts() < Some(2 * NOTICE_DELAY) {
+                // The client is about to ask that node why its leader does not respond.
+                continue;
+            } else if responses.is_empty() {
+                "no address has responded yet".to_owned()
+            } else {
+                join_errors(&responses)
             };
             logging::say(&format!("waiting for a leader of the quorum: {so_far}\n"));
         }

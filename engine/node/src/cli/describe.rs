@@ -5,19 +5,30 @@ use super::args::{Addresses, DescribeArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
 use super::voters::{moving_to, wait};
-use quorate_client::{TargetInfo, TargetWait};
+use quorate_client::{Search, TargetInfo, TargetWait};
 use quorate_observe::admin::ShownProblem;
 use quorate_observe::latency::LatencyReport;
 use quorate_problems as problems;
+use quorate_problems::majority::LostMajority;
 use quorate_raft::{DirectoryId, NodeId};
+use quorate_terminal::logging;
 use quorate_wire::describe_quorum::{
     DescribeQuorumPartitionResponse, DescribeQuorumResponse, DescribedReplica,
 };
 use serde::Serialize;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The time without a Fetch after which a voter is shown as down. A healthy voter fetches at least
 /// twice a second.
 const DOWN_AFTER_MS: i64 = 3_000;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The number of consecutive polls in which a node must report a lost majority before the command
+/// gives up. That leaves time to find a leader from which only this node is cut off.
+const LOST_POLLS: u32 = 20;
 
 /// The output of `quorate quorum describe`. End offsets are exclusive, and -1 means unknown.
 #[derive(Debug, Serialize)]
@@ -68,10 +79,21 @@ pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
     let (Addresses(ref addresses), kind) = args.bootstrap.addresses()?;
     let options = options(&args.bootstrap.quorum.topic);
     let response = run_on_quorum(async |search| {
-        let mut client = connect(addresses, kind, options, search).await?;
-        Ok(client.describe_quorum().await?)
+        let describe = async {
+            let mut client = connect(addresses, kind, options, search.clone()).await?;
+            Ok(client.describe_quorum().await?)
+        };
+        if args.json {
+            // Scripts rely on the full deadline while they wait for a quorum to start.
+            describe.await
+        } else {
+            unless_majority_is_lost(&search, describe).await
+        }
     })?;
     let quorum = Quorum::of(&response).ok_or(CliError::NoQuorum)?;
+    if let Some(lost) = quorum.lost_majority() {
+        logging::say(&format!("{lost}\n"));
+    }
     let mut out = Output::new();
     if args.json {
         out.json(&quorum)?;
@@ -83,7 +105,51 @@ pub(super) fn run(args: &DescribeArgs) -> Result<(), CliError> {
     Ok(out.flush()?)
 }
 
+/// Waits for `work`, but fails early if a node keeps reporting that it has lost the majority.
+async fn unless_majority_is_lost<T>(
+    search: &Search,
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    let mut work = pin!(work);
+    let mut polls = 0;
+    loop {
+        if let Ok(outcome) = timeout(POLL_INTERVAL, &mut work).await {
+            return outcome;
+        }
+        let answers = search.answers();
+        let Some(lost) = answers.iter().find_map(|one| LostMajority::find_in(one)) else {
+            polls = 0;
+            continue;
+        };
+        polls += 1;
+        if polls == LOST_POLLS {
+            return Err(CliError::NoAnswer {
+                seconds: search.lasts().unwrap_or_default().as_secs_f64().round(),
+                answers: lost.to_owned(),
+            });
+        }
+    }
+}
+
 impl Quorum {
+    /// Returns the voters that are down, if the leader has no majority left but has not resigned.
+    fn lost_majority(&self) -> Option<LostMajority> {
+        let leader = self.voters.iter().find(|one| one.id == self.leader_id)?;
+        let silent_since_ms = leader.last_fetch_timestamp.saturating_sub(DOWN_AFTER_MS);
+        let is_down = |voter: &&Replica| {
+            if voter.last_fetch_timestamp >= 0 {
+                return voter.last_fetch_timestamp < silent_since_ms;
+            }
+            // Right after an election, no voter has fetched yet.
+            let unreachable = problems::ProblemKind::Unreachable.name();
+            self.problems
+                .iter()
+                .any(|one| one.id == voter.id && one.kind == unreachable)
+        };
+        let down = self.voters.iter().filter(is_down).map(|voter| voter.id);
+        LostMajority::new(self.leader_id, self.voters.len(), down.collect())
+    }
+
     fn of(response: &DescribeQuorumResponse) -> Option<Self> {
         let partition = response.topics.first()?.partitions.first()?;
         let leader_end = leader_end(partition);
@@ -323,6 +389,20 @@ mod tests {
             let lines = Quorum::of(&response).unwrap().table(now_ms);
             let down = lines[2..6].iter().map(|line| line.ends_with("  down"));
             assert_eq!(down.collect::<Vec<_>>(), [false, false, true, true]);
+        }
+    }
+
+    #[test]
+    fn a_leader_has_lost_its_majority_with_silent_voters_but_not_after_its_election() {
+        for (fetched_ms, is_lost) in [(-1, false), (9_000, false), (6_000, true)] {
+            let mut response = response();
+            response.topics[0].partitions[0].current_voters = vec![
+                replica(1, 90, fetched_ms),
+                replica(2, 100, 10_000),
+                replica(3, -1, -1),
+            ];
+            let lost = Quorum::of(&response).unwrap().lost_majority();
+            assert_eq!(lost.is_some(), is_lost, "{fetched_ms}");
         }
     }
 

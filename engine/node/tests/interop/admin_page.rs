@@ -54,6 +54,7 @@ fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
     wait_for("some seconds of history", || {
         (browser.run("return state.samples.length;").as_u64() > Some(8)).then_some(())
     });
+    wait_for_text(&browser, "#loop-rows", "raft");
     browser.picture("leader-light");
     browser.prefer("dark");
     browser.picture("leader-dark");
@@ -82,14 +83,12 @@ fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
 
     // Check the page after the majority is lost.
     voters.kill_all(&voters.others(follower))?;
-    wait_for_text(&browser, "#badge", "not ready");
-    wait_for_text(
-        &browser,
-        "#notice",
-        "leader: none: this node has started an election",
-    );
+    wait_for_text(&browser, "#badge", "no majority");
+    wait_for_text(&browser, "#notice", "reaches only 1 of 3 voters");
     wait_for_text(&browser, "#leader", "none");
     wait_for_text(&browser, "#view", "as far as this node knows");
+    let states = column(&browser, 2).concat();
+    assert_eq!(states.matches("not responding").count(), 2, "{states}");
     browser.picture("no-leader");
     assert_eq!(browser.complaints(), Vec::<String>::new());
 
@@ -102,6 +101,6 @@ fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
 
     // The page must reconnect without a reload.
     voters.start(follower)?;
-    wait_for_text(&browser, "#badge", "not ready");
+    wait_for_text(&browser, "#badge", "no majority");
     Ok(())
 }

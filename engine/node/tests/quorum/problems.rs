@@ -1,8 +1,8 @@
 //! Tests that commands, logs, metrics and health checks report a quorum's problems consistently.
 
 use crate::common::{
-    FailureDetection, TestResult, WAIT_LIMIT, fault_voters, fixed_voters, get, run, scrape,
-    voter_list, voters, wait_for,
+    FailureDetection, TestResult, WAIT_LIMIT, fault_voters, fixed_voters, get, quorate, run,
+    scrape, voter_list, voters, wait_for,
 };
 use quorate_testbed::Voters;
 use serde_json::Value;
@@ -133,7 +133,7 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
     let commands = [
         voters.client(&["append"]),
         voters.client(&["tail"]),
-        voters.client(&["quorum", "describe"]),
+        voters.client(&["quorum", "describe", "--json"]),
         voters.client(&["checkpoint", "--to", to]),
         voters.transfer(2),
     ];
@@ -174,6 +174,49 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
                 );
             });
         }
+    });
+    Ok(())
+}
+
+#[test]
+fn a_lost_majority_is_named_first_but_the_loss_of_one_voter_is_not() -> TestResult {
+    let mut voters = fault_voters(3).start()?;
+    let first = voters.leader()?.leader_id;
+    voters.kill(first)?;
+    wait_for("the next leader misses the first", || {
+        for id in voters.others(first) {
+            assert_eq!(
+                scrape(&voters.admin_address(id))["quorate_majority_lost"],
+                0.0
+            );
+        }
+        described_problem(&voters, first.into())
+    });
+
+    // The second leader hangs, so that connections to it are not refused.
+    let second = voters.leader()?.leader_id;
+    voters.pause(second)?;
+    let survivor = 6 - first - second;
+    let summary = format!("node {survivor} reaches only 1 of 3 voters");
+    wait_for("the first line of /readyz", || {
+        let (_, body) = readiness(&voters, survivor);
+        let is_named = body.starts_with(&format!("[-]majority: {summary}"));
+        (is_named && body.matches("[!]unreachable").count() == 2).then_some(())
+    });
+    for address in [
+        format!("--bootstrap-server={}", voters.address(survivor)),
+        format!("--bootstrap-controller={}", voters.peer_address(survivor)),
+    ] {
+        wait_for("describe leads with the lost majority", || {
+            let finished = quorate(&["quorum", "describe", &address], "", WAIT_LIMIT);
+            assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+            finished.stderr.find(&format!(" s: {summary}"))
+        });
+    }
+
+    voters.resume(second)?;
+    wait_for("the survivor is ready", || {
+        readiness(&voters, survivor).0.then_some(())
     });
     Ok(())
 }

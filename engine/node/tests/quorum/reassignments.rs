@@ -1,7 +1,7 @@
 //! Tests voter changes that directly follow a failure, and the exit codes that scripts rely on.
 
 use crate::common::{
-    FailureDetection, Finished, TestResult, WAIT_LIMIT, fixed_voters, run, voters, wait_for,
+    FailureDetection, Finished, TestResult, WAIT_LIMIT, fixed_voters, run, scrape, voters, wait_for,
 };
 use quorate_client as client;
 use quorate_client::Client;
@@ -88,6 +88,9 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
         assert_eq!(target.log_end_offset, voter.log_end_offset);
     }
     assert_eq!(info.target_voters.len(), 4);
+    let is_reassigning =
+        || scrape(&voters.admin_address(1))["quorate_reassignment_in_progress"] > 0.0;
+    wait_for("the metric is set", || is_reassigning().then_some(()));
 
     let waited = thread::scope(|scope| {
         let waiter = scope.spawn(|| quorum(&voters, "reassign --voters 4,1,2,3 --wait"));
@@ -97,6 +100,7 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
         quorum(&voters, "reassign --cancel --wait").expect_success();
         waiter.join().expect("no panic")
     });
+    wait_for("the metric is reset", || (!is_reassigning()).then_some(()));
     assert!(!waited.status.success(), "{waited:?}");
     assert!(
         waited.stderr.contains("cancelled or replaced"),

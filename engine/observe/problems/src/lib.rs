@@ -10,6 +10,8 @@
 //! lock, so it is meant for rare events.
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod majority;
 pub mod refused;
 #[doc(hidden)]
 pub mod rejected;
@@ -131,6 +133,12 @@ struct Entry {
     lines: Throttle,
 }
 
+impl Entry {
+    fn lasts(&self, now: Instant) -> bool {
+        !self.is_over && now.ms_since(self.reported_at) < OVER_AFTER_MS
+    }
+}
+
 struct List {
     entries: Vec<Entry>,
     lines: Throttle,
@@ -165,10 +173,13 @@ impl Problems {
             });
             list.entries.len() - 1
         });
+        let node = list.node_behind(&list.entries[index].problem);
+        let is_duplicate = node.is_some_and(|node| node.lasts(now));
         let entry = &mut list.entries[index];
         entry.reported_at = now;
         entry.is_over = false;
-        if entry.lines.admit(now).is_some()
+        if !is_duplicate
+            && entry.lines.admit(now).is_some()
             && let Some(suppressed) = list.lines.admit(now)
         {
             tracing::warn!(suppressed, "{}", entry.problem);
@@ -177,27 +188,36 @@ impl Problems {
 
     /// Marks all problems of the given kind for node `id` as resolved.
     pub fn resolve(&self, kind: ProblemKind, id: NodeId) {
-        for entry in &mut self.lock().entries {
-            let is_it = entry.problem.kind == kind && entry.problem.id == id;
-            if is_it && !std::mem::replace(&mut entry.is_over, true) {
+        let mut list = self.lock();
+        for index in 0..list.entries.len() {
+            let problem = &list.entries[index].problem;
+            let node = list.node_behind(problem).map(|node| node.problem.id);
+            let is_it = problem.kind == kind && (problem.id == id || node == Some(id));
+            if is_it && !std::mem::replace(&mut list.entries[index].is_over, true) && node.is_none()
+            {
                 tracing::info!("problem {} of node {id} is solved", kind.name());
             }
         }
     }
 
     /// Returns the active problems in sorted order, keeping only the latest for each combination of
-    /// kind, node and address.
+    /// kind, node and address. A bootstrap server is listed under its node id once that is known.
     #[must_use]
     pub fn current(&self, now: Instant) -> Vec<Problem> {
         let mut list = self.lock();
         list.entries.sort_by_key(|entry| entry.reported_at);
-        let lasts =
-            |entry: &&Entry| !entry.is_over && now.ms_since(entry.reported_at) < OVER_AFTER_MS;
         let mut current: Vec<Problem> = Vec::new();
-        for Entry { problem, .. } in list.entries.iter().filter(lasts) {
+        for entry in list.entries.iter().filter(|entry| entry.lasts(now)) {
+            let mut problem = entry.problem.clone();
+            if let Some(node) = list.node_behind(&problem) {
+                if node.lasts(now) {
+                    continue;
+                }
+                problem.id = node.problem.id;
+            }
             let place = |one: &Problem| (one.kind, one.id, one.address.clone());
-            current.retain(|earlier| place(earlier) != place(problem));
-            current.push(problem.clone());
+            current.retain(|earlier| place(earlier) != place(&problem));
+            current.push(problem);
         }
         current.sort();
         current
@@ -209,6 +229,20 @@ impl Problems {
 }
 
 impl List {
+    /// Returns the latest report of an unreachable node that has the address of the bootstrap
+    /// server in `problem`. A node without a leader dials most voters under both names.
+    fn node_behind(&self, problem: &Problem) -> Option<&Entry> {
+        if problem.id >= 0 || problem.kind != ProblemKind::Unreachable {
+            return None;
+        }
+        let is_same =
+            |other: &Problem| other.kind == problem.kind && other.address == problem.address;
+        self.entries
+            .iter()
+            .filter(|entry| entry.problem.id >= 0 && is_same(&entry.problem))
+            .max_by_key(|entry| entry.reported_at)
+    }
+
     /// Evicts the least recently reported problem of `kind` if that kind is at its limit.
     fn make_room(&mut self, kind: ProblemKind) {
         let of_kind = || {
@@ -249,6 +283,21 @@ mod tests {
         assert_eq!(problems.current(s(33)), []);
         problems.report(s(40), problem(2, "refused"));
         assert_eq!(problems.current(s(41)), current[..1]);
+    }
+
+    #[test]
+    fn a_voter_that_is_also_a_bootstrap_server_is_listed_once() {
+        let problems = Problems::default();
+        problems.report(s(1), problem(-2, "refused"));
+        assert_eq!(problems.current(s(1)), [problem(-2, "refused")]);
+        problems.report(s(2), problem(3, "refused"));
+        assert_eq!(problems.current(s(2)), [problem(3, "refused")]);
+        problems.resolve(ProblemKind::Unreachable, 3);
+        assert_eq!(problems.current(s(3)), []);
+        problems.report(s(4), problem(-2, "silent"));
+        assert_eq!(problems.current(s(4)), [problem(3, "silent")]);
+        problems.resolve(ProblemKind::Unreachable, -2);
+        assert_eq!(problems.current(s(5)), []);
     }
 
     #[test]

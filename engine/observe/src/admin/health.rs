@@ -97,6 +97,10 @@ pub(super) fn readiness(
         Role::Follower => checks.extend([leader_heard(signs), caught_up(status, signs)]),
         _ => {}
     }
+    if let Some(lost) = &details.lost_majority {
+        checks.retain(|check| check.name != "majority");
+        checks.insert(0, Check::new("majority", false, lost.to_string()));
+    }
     checks.extend(log_size(status.log_size));
     checks.extend(damage(signs));
     checks.extend(disk(signs));

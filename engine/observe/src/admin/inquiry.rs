@@ -6,6 +6,7 @@
 //! dropped. A response also proves that the loop is making progress, which is the basis of
 //! `/livez`.
 
+use quorate_problems::majority::LostMajority;
 use quorate_raft::{
     Epoch, Instant, Lag, LeaderInfo, NodeId, Offset, QuorumDescription, Role, VoterSet,
 };
@@ -101,6 +102,8 @@ pub(crate) struct Details {
     pub(crate) is_majority_full: bool,
     /// What keeps this node from taking part in an election, if anything.
     pub(crate) election_wait: Option<String>,
+    pub(crate) lost_majority: Option<LostMajority>,
+    pub(crate) unflushed_bytes_max: usize,
     pub(crate) leader_view: Option<LeaderView>,
     pub(crate) latency: Option<crate::latency::LatencyReport>,
 }
@@ -259,10 +262,6 @@ impl Inquirer {
 
     pub(super) fn machine(&self) -> Option<MachineReport> {
         self.details.machine
-    }
-
-    pub(super) fn uncounted_voters(&self) -> usize {
-        self.details.uncounted_voters
     }
 
     pub(super) fn is_storing_history_id(&self) -> bool {

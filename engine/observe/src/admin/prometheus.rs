@@ -6,7 +6,7 @@
 
 use super::exposition::{Exposition, Kind, SECONDS};
 use super::groups::write_groups;
-use super::inquiry::{NodeStatus, Silence};
+use super::inquiry::{Details, NodeStatus, Silence};
 use super::log_metrics::{
     write_file_system, write_keys, write_log, write_log_files, write_log_size, write_snapshot,
     write_snapshot_failures,
@@ -32,6 +32,7 @@ pub(super) struct Scrape<'a> {
     pub shared: &'a Shared,
     pub traffic: &'a Traffic,
     pub syncs: &'a Histogram,
+    pub loops: &'a crate::metrics::loops::Loops,
     pub log_queue: LogQueue,
     /// The node's current status, or the reason why the raft loop did not provide it.
     pub status: Result<&'a NodeStatus, Silence>,
@@ -42,7 +43,7 @@ pub(super) struct Scrape<'a> {
     pub groups: &'a GroupReport,
     pub keys: Option<KeyReport>,
     pub machine: Option<quorate_replica::replica::MachineReport>,
-    pub uncounted_voters: usize,
+    pub details: &'a Details,
     pub snapshot_failures: &'a SnapshotFailures,
     /// The log's disk usage, if known.
     pub files: Option<LogFiles>,
@@ -67,7 +68,7 @@ impl Scrape<'_> {
             write_state(&mut page, status);
             write_snapshot_failures(&mut page, self.snapshot_failures);
             write_replicas(&mut page, status);
-            write_uncounted(&mut page, self.uncounted_voters);
+            super::quorum_metrics::write(&mut page, status, self.details);
             write_groups(&mut page, self.groups);
             write_keys(&mut page, self.keys.unwrap_or_default());
             super::machine::write(&mut page, self.machine.unwrap_or_default());
@@ -82,6 +83,7 @@ impl Scrape<'_> {
         if let Some(files) = self.files {
             write_log_files(&mut page, files);
         }
+        super::loop_metrics::write(&mut page, &self.loops.statuses(self.now));
         self.write_queues(&mut page);
         self.write_connections(&mut page);
         page.into_text()
@@ -174,6 +176,10 @@ impl Scrape<'_> {
         let help = "1 for each problem of the quorum that this node notices. The labels name its \
                     kind and the affected node.";
         page.family(name, Kind::Gauge, help);
+        if let Some(problem) = super::loop_metrics::problems(self.loops, self.facts.node_id).pop() {
+            let id = problem.node_id.to_string();
+            page.sample(name, &[("kind", &problem.kind), ("node", &id)], 1);
+        }
         let mut told = Vec::new();
         for problem in self.shared.problems.current(self.now) {
             let labels = (problem.kind, problem.id);
@@ -430,11 +436,6 @@ fn vote_of(status: &NodeStatus) -> i32 {
         .leader_id
         .filter(|_| status.role == Role::Leader);
     own.or(status.voted).unwrap_or(-1)
-}
-
-fn write_uncounted(page: &mut Exposition, count: usize) {
-    let help = "Voters that run with a new data directory, so that their votes do not count.";
-    page.one("quorate_uncounted_voters", Kind::Gauge, help, count as u64);
 }
 
 fn write_replicas(page: &mut Exposition, status: &NodeStatus) {

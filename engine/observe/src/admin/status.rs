@@ -7,6 +7,7 @@ use super::Facts;
 use super::health::Check;
 use super::inquiry::NodeStatus;
 use quorate_problems as problems;
+use quorate_problems::majority::LostMajority;
 use quorate_raft::{Instant, NodeId, ReplicaDescription, Role};
 use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
@@ -19,11 +20,13 @@ pub(super) struct Status<'a> {
     pub live: bool,
     pub ready: bool,
     pub checks: Vec<Check>,
+    pub lost_majority: Option<ShownLostMajority<'a>>,
     /// Problems of the quorum that this node or its leader has noticed.
     pub problems: Vec<ShownProblem>,
     /// The state of the quorum, or `None` until the raft loop has responded for the first time.
     pub quorum: Option<Quorum>,
     pub groups: super::groups::Groups<'a>,
+    pub loops: Vec<crate::metrics::loops::LoopStatus>,
     #[serde(flatten)]
     pub latency: crate::latency::LatencyReport,
 }
@@ -35,6 +38,24 @@ pub(super) struct Node<'a> {
     pub directory_id: &'a str,
     pub started_ms: i64,
     pub now_ms: i64,
+}
+
+/// The reason why a node that reaches no majority of the voters cannot commit.
+#[derive(Debug, Serialize)]
+pub(super) struct ShownLostMajority<'a> {
+    unreachable_voters: &'a [NodeId],
+    summary: String,
+    advice: String,
+}
+
+impl<'a> From<&'a LostMajority> for ShownLostMajority<'a> {
+    fn from(lost: &'a LostMajority) -> Self {
+        Self {
+            unreachable_voters: &lost.unreachable,
+            summary: lost.summary(),
+            advice: lost.advice(),
+        }
+    }
 }
 
 /// A problem as the status page and `quorum describe` show it.

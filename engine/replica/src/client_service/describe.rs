@@ -496,10 +496,13 @@ impl Broker {
     ) -> DescribeQuorumPartitionResponse {
         let leader = replica.raft().leader_info();
         let mut message = "this node is not the leader of the quorum".to_owned();
-        if replica.raft().role() != Role::Follower {
+        let lost = replica.lost_majority(now.instant, &self.options.problems);
+        if lost.is_some() || replica.raft().role() != Role::Follower {
             let problems = self.options.problems.current(now.instant);
-            let own = replica.election_wait(now.instant).into_iter();
-            let causes: Vec<String> = own
+            let causes: Vec<String> = lost
+                .iter()
+                .map(ToString::to_string)
+                .chain(replica.election_wait(now.instant))
                 .chain(problems.iter().take(CAUSES_MAX).map(ToString::to_string))
                 .collect();
             if !causes.is_empty() {

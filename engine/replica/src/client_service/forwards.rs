@@ -55,7 +55,13 @@ impl Forwards {
         let (is_describe, max) = match request {
             // Clients of a controller listener look for the leader themselves.
             _ if requester.lane == Lane::Controllers => return false,
-            ApiRequest::DescribeQuorum(_) => (true, DESCRIBES_MAX),
+            ApiRequest::DescribeQuorum(_) => {
+                let problems = &cx.broker.options.problems;
+                if cx.replica.lost_majority(cx.now.instant, problems).is_some() {
+                    return false;
+                }
+                (true, DESCRIBES_MAX)
+            }
             ApiRequest::AddRaftVoter(_) | ApiRequest::RemoveRaftVoter(_) => (false, CHANGES_MAX),
             ApiRequest::IncrementalAlterConfigs(one) if cx.broker.changes_policy(one) => {
                 (false, CHANGES_MAX)

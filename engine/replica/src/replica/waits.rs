@@ -1,6 +1,8 @@
 //! Explains why a replica has no leader. The log output, `/readyz` and clients use the same text.
 
 use super::Replica;
+use quorate_problems::Problems;
+use quorate_problems::majority::LostMajority;
 use quorate_raft::{Gap, Instant, Role};
 
 const EARLIER_RESTORE: &str = "this directory has only a backup, but its quorum exists already: \
@@ -55,6 +57,15 @@ impl Replica {
             let voters = voters.join(",");
             format!("waiting for {voters}: a new quorum begins when all its voters run")
         })
+    }
+
+    /// Returns the unreachable voters if they leave this node without a majority. A node that has
+    /// no quorum yet has lost nothing, and [`Self::bootstrap_wait`] explains its state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lost_majority(&self, now: Instant, problems: &Problems) -> Option<LostMajority> {
+        LostMajority::detect(now, &self.raft, problems)
+            .filter(|_| self.bootstrap_wait(now).is_none())
     }
 
     /// Returns what keeps this node itself from taking part in an election. Faults of its peers are
