@@ -52,6 +52,7 @@ debian() {
   chroot root test -s /lib/systemd/system/quorate.service -a -s /usr/share/man/man1/quorate.1.gz
   serve chroot root setpriv --reuid quorate --regid quorate --clear-groups /usr/bin/quorate
   chroot root quorate-bench hosts --help
+  for file in alerts.yml dashboard.json; do test -s root/usr/share/quorate/monitoring/$file; done
   echo '# edited' >> root$config
   $dpkg --install /quorate.deb
   grep -q edited root$config

@@ -15,6 +15,7 @@ mod final_errors;
 mod group;
 mod kafka;
 mod linearizable;
+mod monitoring;
 mod program;
 mod readers;
 mod recipes;

@@ -81,6 +81,23 @@ fn every_file_and_heading_that_a_page_links_to_is_there() {
 }
 
 #[test]
+fn every_section_that_an_alert_refers_to_is_there() {
+    let rules = Page::read("packaging/monitoring/alerts.yml").text;
+    let links = rules
+        .split_whitespace()
+        .filter(|word| word.starts_with("docs/"));
+    for link in links.map(|link| link.trim_end_matches('.')) {
+        let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+        let page = Page::read(file);
+        let mut anchors = page.headings().into_iter().map(anchor);
+        assert!(
+            heading.is_empty() || anchors.any(|one| one == heading),
+            "{link}"
+        );
+    }
+}
+
+#[test]
 fn every_file_that_a_page_names_is_there() {
     let sources = ["engine/", "storage/", "net/", "client/", "bench/", "docs/"];
     let is_path = |code: &&str| {
