@@ -26,12 +26,45 @@ fn device_flushes(device: &Path) -> bool {
             fs::read_to_string(device.join(queue).join(name)).is_ok_and(|text| text.trim() == value)
         })
     };
-    !has("fua", "1") && !has("write_cache", "write through")
+    // md RAID and the device mapper can report FUA although their members emulate it by flushing.
+    let lists = ["slaves", "../slaves"].into_iter();
+    let mut members = lists
+        .flat_map(|list| fs::read_dir(device.join(list)))
+        .flatten()
+        .flatten();
+    !has("write_cache", "write through")
+        && (!has("fua", "1") || members.any(|member| device_flushes(&member.path())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stacked_device_flushes_if_any_disk_below_it_does() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        for device in ["dm-0", "md0", "sda", "sdb"] {
+            for name in ["queue", "slaves", "part1"] {
+                fs::create_dir_all(path(device).join(name)).unwrap();
+            }
+            fs::write(path(device).join("queue/write_cache"), "write back\n").unwrap();
+            fs::write(path(device).join("queue/fua"), "1\n").unwrap();
+        }
+        for (member, link) in [
+            ("md0", "dm-0/slaves/md0"),
+            ("sda", "md0/slaves/sda"),
+            ("sdb/part1", "md0/slaves/sdb1"),
+        ] {
+            std::os::unix::fs::symlink(path(member), path(link)).unwrap();
+        }
+        let flushes = || ["dm-0", "md0", "md0/part1"].map(|name| device_flushes(&path(name)));
+        assert_eq!(flushes(), [false; 3]);
+        fs::write(path("sdb/queue/fua"), "0\n").unwrap();
+        assert_eq!(flushes(), [true; 3]);
+        fs::write(path("sdb/queue/write_cache"), "write through\n").unwrap();
+        assert_eq!(flushes(), [false; 3]);
+    }
 
     #[test]
     fn only_a_write_cache_without_fua_is_flushed() {
