@@ -24,6 +24,7 @@ use crate::loops::wait::WaitKind;
 use crate::thread_group;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::{Histogram, LogMetrics};
+use quorate_problems::throttle::Throttle;
 use quorate_raft::Instant;
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
@@ -55,6 +56,9 @@ pub struct LogDriver {
     zeros: ZerosChoice,
     /// The time at which to reconsider paused or skipped zero-filling.
     zeros_at: Option<Instant>,
+    /// The value of [`Ring::rerouted`] after the last write group.
+    rerouted: u64,
+    limit_warnings: Throttle,
 }
 
 /// Interval between checkpoints of the log end offset. After a crash, the checkpoint reveals a last
@@ -91,6 +95,8 @@ impl LogDriver {
             delays: Delays::default(),
             zeros: ZerosChoice::default(),
             zeros_at: None,
+            rerouted: 0,
+            limit_warnings: Throttle::new(1, 600_000),
         }
     }
 
@@ -221,6 +227,9 @@ impl LogDriver {
         let before = *self.writer.stats();
         let event = self.writer.on_group_done(group, result)?;
         self.notify_written();
+        if ring.rerouted() != self.rerouted {
+            self.warn_of_limit(ring, now);
+        }
         self.metrics.on_group(times, &before, self.writer.stats());
         (self.syncs).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
@@ -261,6 +270,18 @@ impl LogDriver {
 }
 
 impl LogDriver {
+    #[cold]
+    fn warn_of_limit(&mut self, ring: &Ring, now: Instant) {
+        self.rerouted = ring.rerouted();
+        if self.limit_warnings.admit(now).is_some() {
+            tracing::warn!(
+                "io_uring lacked a thread or memory to write the log, so the node uses its own \
+                 disk thread for a while, which is as durable. Check the limits of threads \
+                 (pids.max, TasksMax=, ulimit -u) and of memory"
+            );
+        }
+    }
+
     fn notify_written(&mut self) {
         if self.executor.is_written() {
             self.writer.on_group_written();

@@ -2,20 +2,20 @@
 
 use quorate_raft::NodeId;
 use quorate_storage::{DirGone, DirWatch, StorageError};
+use rustix::io::Errno;
 use std::collections::BTreeSet;
-use std::io;
+use std::{fmt, io};
+
+const STATE_FILES: &str = "cannot write quorum-state, quorate-voters or quorate-history";
 
 /// A fatal error that stopped the raft loop.
 #[derive(Debug, thiserror::Error)]
 pub enum LoopError {
     /// The log could not be written; the node must not go on.
-    #[error("the disk failed, so the node stops: {0}. Check the disk, then restart the node")]
+    #[error("{}", failed_write(.0, &.0.source))]
     Storage(#[from] StorageError),
     /// The quorum-state, voters or history file could not be written.
-    #[error(
-        "the disk failed, so the node stops: cannot write quorum-state, quorate-voters or \
-         quorate-history: {0}. Check the disk, then restart the node"
-    )]
+    #[error("{}", failed_write(&format!("{STATE_FILES}: {}", .0), .0))]
     ElectionState(io::Error),
     /// The log's directory was removed, moved away or replaced.
     #[error(
@@ -39,6 +39,25 @@ pub enum LoopError {
         /// The nodes that rejected the cluster id.
         voters: BTreeSet<NodeId>,
     },
+}
+
+/// Returns whether the host lacked memory, threads or descriptors, which says nothing about a disk.
+fn is_host_limit(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::NOMEM | Errno::AGAIN | Errno::MFILE | Errno::NFILE)
+    )
+}
+
+fn failed_write(what: &dyn fmt::Display, cause: &io::Error) -> String {
+    if is_host_limit(cause) {
+        format!(
+            "the host lacks a resource, so the node stops: {what}. Check the limits of memory, \
+             threads and open files, then restart the node"
+        )
+    } else {
+        format!("the disk failed, so the node stops: {what}. Check the disk, then restart the node")
+    }
 }
 
 /// Describes the rejecting nodes for an error message. Negative ids denote bootstrap servers.
@@ -66,9 +85,47 @@ impl LoopError {
         }
     }
 
-    /// Returns whether the cause is a machine failure, as opposed to a configuration error.
+    /// Returns whether the cause is a machine failure, as opposed to a configuration error or a
+    /// limit of the host.
     #[must_use]
     pub fn is_hardware(&self) -> bool {
-        !matches!(self, Self::WrongCluster { .. })
+        match self {
+            Self::Storage(StorageError { source, .. }) | Self::ElectionState(source) => {
+                !is_host_limit(source)
+            }
+            // With EBADR, the kernel has dropped a completion for lack of memory.
+            Self::Ring(error) => {
+                !is_host_limit(error) && Errno::from_io_error(error) != Some(Errno::BADR)
+            }
+            Self::DirGone(gone) => !gone.source.as_ref().is_some_and(is_host_limit),
+            Self::WrongCluster { .. } => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_of_the_host_is_not_reported_as_a_failed_disk() {
+        for (errno, is_disk) in [
+            (Errno::IO, true),
+            (Errno::ROFS, true),
+            (Errno::NOMEM, false),
+            (Errno::NFILE, false),
+        ] {
+            let of_log = LoopError::Storage(StorageError {
+                operation: quorate_storage::Operation::WriteGroup,
+                path: "0.log".into(),
+                position: 0,
+                source: errno.into(),
+            });
+            for error in [of_log, LoopError::ElectionState(errno.into())] {
+                assert_eq!(error.is_hardware(), is_disk, "{error}");
+                assert_eq!(error.to_string().starts_with("the disk failed"), is_disk);
+            }
+        }
+        assert!(!LoopError::Ring(Errno::BADR.into()).is_hardware());
     }
 }
