@@ -4,6 +4,7 @@ pub(crate) mod cgroup;
 pub(crate) mod file_modes;
 pub mod file_system;
 pub mod io_engine;
+pub(crate) mod kernel;
 pub(crate) mod limits;
 pub mod mount;
 pub mod own_address;

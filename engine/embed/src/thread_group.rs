@@ -41,8 +41,14 @@ fn current() -> Option<Arc<ThreadGroup>> {
     GROUP.with(|group| group.get().cloned())
 }
 
-/// Spawns a thread, in the calling thread's group if it has one.
+/// Spawns a thread, in the calling thread's group if it has one. A thread that a pinned loop spawns
+/// leaves the loop's CPU.
 pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let unpin = quorate_ring::unpinning();
+    let run = move || {
+        unpin();
+        run();
+    };
     let builder = thread::Builder::new().name(name.into());
     let Some(group) = current() else {
         return builder.spawn(run).map(drop);

@@ -3,18 +3,28 @@
 //! Each loop gets a physical core of its own, because two hardware threads of one core slow each
 //! other down. All loops stay on one NUMA node, because they exchange every record through memory.
 //! At least one allowed core stays free for the other threads.
+//!
+//! Within those rules, isolated cores (`isolcpus=`) come first, then fast cores, and then cores
+//! that share an L3 cache, of which one NUMA node can have several.
 
-use rustix::thread::{CpuSet, sched_getaffinity};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
+
+/// The directory in which the kernel describes the CPUs.
+pub(crate) const SYSFS_CPUS: &str = "/sys/devices/system/cpu";
 
 /// A physical core of which the process may use at least one hardware thread.
 #[derive(Debug)]
 struct Core {
-    /// The hardware threads that the process may use, in ascending order.
+    /// The hardware threads that the process may use, the isolated ones first.
     cpus: Vec<usize>,
+    /// Whether any hardware thread in `cpus` is isolated, and whether the whole core is.
+    isolation: (bool, bool),
+    /// The lowest CPU that shares the core's L3 cache, if the kernel shows one.
+    cache: Option<usize>,
     numa_node: usize,
     /// The relative speed on ARM, and then whether the core has several hardware threads, which
     /// tells Intel's performance cores from its efficiency cores.
@@ -25,9 +35,33 @@ struct Core {
 ///
 /// # Errors
 /// Fails if the kernel does not show its topology.
-pub(crate) fn dedicated_cores(loops: usize) -> io::Result<Vec<Vec<usize>>> {
-    let cores = read_cores(Path::new("/sys/devices/system/cpu"), allowed_cpus()?)?;
-    Ok(pick(cores, loops))
+pub(crate) fn dedicated_cores(
+    root: &Path,
+    allowed: &[usize],
+    loops: usize,
+) -> io::Result<Vec<Vec<usize>>> {
+    Ok(pick(&read_cores(root, allowed)?, loops))
+}
+
+/// Returns the CPUs that the scheduler leaves out when it balances the load.
+pub(crate) fn isolated_cpus(root: &Path) -> Vec<usize> {
+    parse_list(&fs::read_to_string(root.join("isolated")).unwrap_or_default())
+}
+
+/// Returns the CPUs among `cpus` to which the calling thread could pin itself. That depends on its
+/// cpuset and not on its affinity, so the function tries it out.
+pub(crate) fn usable_cpus(cpus: &[usize]) -> io::Result<Vec<usize>> {
+    let before = sched_getaffinity(None)?;
+    let mut wider = before;
+    let known = cpus.iter().filter(|cpu| **cpu < CpuSet::MAX_CPU);
+    known.for_each(|cpu| wider.set(*cpu));
+    if wider == before {
+        return Ok(allowed_cpus()?.filter(|cpu| cpus.contains(cpu)).collect());
+    }
+    sched_setaffinity(None, &wider)?;
+    let granted = allowed_cpus();
+    sched_setaffinity(None, &before)?;
+    Ok(granted?.filter(|cpu| cpus.contains(cpu)).collect())
 }
 
 /// Returns the CPUs that the calling thread may use, in ascending order.
@@ -36,7 +70,30 @@ pub(crate) fn allowed_cpus() -> io::Result<impl Iterator<Item = usize>> {
     Ok((0..CpuSet::MAX_CPU).filter(move |cpu| affinity.is_set(*cpu)))
 }
 
-fn read_cores(root: &Path, allowed: impl Iterator<Item = usize>) -> io::Result<Vec<Core>> {
+/// Parses one of the kernel's CPU lists, such as `0-3,8`.
+fn parse_list(text: &str) -> Vec<usize> {
+    let ranges = text.trim().split(',').filter_map(|range| {
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        Some(first.parse::<usize>().ok()?..=last.parse().ok()?)
+    });
+    ranges.flatten().collect()
+}
+
+fn l3_cache(cpu_dir: &Path) -> Option<usize> {
+    fs::read_dir(cpu_dir.join("cache"))
+        .ok()?
+        .flatten()
+        .find_map(|cache| {
+            let read = |name| fs::read_to_string(cache.path().join(name)).ok();
+            read("level").filter(|level| level.trim() == "3")?;
+            parse_list(&read("shared_cpu_list")?).first().copied()
+        })
+}
+
+fn read_cores(root: &Path, allowed: &[usize]) -> io::Result<Vec<Core>> {
+    let isolated = isolated_cpus(root);
+    let mut allowed = allowed.to_vec();
+    allowed.sort_by_key(|cpu| !isolated.contains(cpu));
     let mut by_siblings = BTreeMap::<String, Core>::new();
     for cpu in allowed {
         let dir = root.join(format!("cpu{cpu}"));
@@ -51,6 +108,13 @@ fn read_cores(root: &Path, allowed: impl Iterator<Item = usize>) -> io::Result<V
         let capacity = fs::read_to_string(dir.join("cpu_capacity")).unwrap_or_default();
         let core = Core {
             cpus: Vec::new(),
+            isolation: (
+                isolated.contains(&cpu),
+                parse_list(&siblings)
+                    .iter()
+                    .all(|cpu| isolated.contains(cpu)),
+            ),
+            cache: l3_cache(&dir),
             numa_node: numa_node.unwrap_or(0),
             speed: (
                 capacity.trim().parse().unwrap_or(0),
@@ -62,26 +126,52 @@ fn read_cores(root: &Path, allowed: impl Iterator<Item = usize>) -> io::Result<V
     Ok(by_siblings.into_values().collect())
 }
 
-fn pick(mut cores: Vec<Core>, loops: usize) -> Vec<Vec<usize>> {
+/// Builds the best selection around each cache of each NUMA node, and returns the best of those.
+fn pick(cores: &[Core], loops: usize) -> Vec<Vec<usize>> {
     let count = loops.min(cores.len().saturating_sub(1));
-    let size_of = |node| cores.iter().filter(|core| core.numa_node == node).count();
-    let nodes = cores.iter().map(|core| core.numa_node);
-    let largest = nodes.min_by_key(|node| (Reverse(size_of(*node)), *node));
-    cores.retain(|core| Some(core.numa_node) == largest);
+    let places: BTreeSet<_> = cores
+        .iter()
+        .map(|core| (core.numa_node, core.cache))
+        .collect();
+    let quality = |core: &Core| (core.isolation, core.speed);
     // CPU 0 comes last among equals, because it serves the interrupts that cannot be moved.
-    cores.sort_by_key(|core| (Reverse(core.speed), core.cpus[0] == 0, core.cpus[0]));
-    cores.truncate(count);
-    cores.into_iter().map(|core| core.cpus).collect()
+    let has_cpu_0 = |core: &Core| core.cpus.contains(&0);
+    let selections = places.into_iter().map(|(node, cache)| {
+        let mut picked: Vec<_> = cores.iter().filter(|core| core.numa_node == node).collect();
+        let node_size = picked.len();
+        picked.sort_by_key(|core| {
+            let distance = (core.cache != cache, Reverse(core.cache));
+            (
+                Reverse(quality(core)),
+                distance,
+                has_cpu_0(core),
+                core.cpus[0],
+            )
+        });
+        picked.truncate(count);
+        let qualities: Vec<_> = picked.iter().map(|core| quality(core)).collect();
+        let caches: BTreeSet<_> = picked.iter().map(|core| core.cache).collect();
+        let rank = (
+            Reverse((picked.len(), qualities)),
+            caches.len(),
+            Reverse(node_size),
+            node,
+            picked.iter().any(|core| has_cpu_0(core)),
+        );
+        (rank, picked.iter().map(|core| core.cpus.clone()).collect())
+    });
+    selections.min().map_or_else(Vec::new, |(_, cpus)| cpus)
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    /// Recreates the sysfs files of a host, and picks cores among its `allowed` CPUs. `host` has
-    /// `SIBLINGS/NODE/CAPACITY` for each CPU, and an empty field stands for a missing file.
-    fn picked(host: &str, allowed: impl IntoIterator<Item = usize>, loops: usize) -> String {
+    /// Recreates the sysfs files of a host. `host` has `SIBLINGS/NODE/CAPACITY[/L3]` for each CPU,
+    /// and an empty field stands for a missing file.
+    pub(crate) fn sysfs(host: &str, isolated: &str) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
+        fs::write(root.path().join("isolated"), format!("{isolated}\n")).unwrap();
         for (cpu, fields) in host.split_whitespace().enumerate() {
             let dir = root.path().join(format!("cpu{cpu}"));
             let fields = Vec::from_iter(fields.split('/'));
@@ -94,9 +184,34 @@ mod tests {
             if !fields[2].is_empty() {
                 write("cpu_capacity", fields[2]);
             }
+            if let Some(shared) = fields.get(3) {
+                fs::create_dir_all(dir.join("cache/index2")).unwrap();
+                write("cache/index2/level", "2");
+                write("cache/index2/shared_cpu_list", fields[0]);
+                fs::create_dir_all(dir.join("cache/index3")).unwrap();
+                write("cache/index3/level", "3");
+                write("cache/index3/shared_cpu_list", shared);
+            }
         }
-        match read_cores(root.path(), allowed.into_iter()) {
-            Ok(cores) => format!("{:?}", pick(cores, loops)),
+        root
+    }
+
+    fn picked(host: &str, allowed: impl IntoIterator<Item = usize>, loops: usize) -> String {
+        picked_with(host, "", allowed, loops)
+    }
+
+    fn picked_with(
+        host: &str,
+        isolated: &str,
+        allowed: impl IntoIterator<Item = usize>,
+        loops: usize,
+    ) -> String {
+        match dedicated_cores(
+            sysfs(host, isolated).path(),
+            &Vec::from_iter(allowed),
+            loops,
+        ) {
+            Ok(cores) => format!("{cores:?}"),
             Err(error) => error.to_string(),
         }
     }
@@ -127,6 +242,49 @@ mod tests {
         assert_eq!(picked(intel, 0..8, 3), "[[2, 3], [0, 1], [4]]");
         let arm = "0//400 1//400 2//400 3//400 4//1024 5//1024";
         assert_eq!(picked(arm, 0..6, 2), "[[4], [5]]");
+    }
+
+    /// Returns the layout of two EPYC 7451: 48 cores, with six for each NUMA node and three for
+    /// each L3 cache.
+    fn epyc() -> String {
+        let cpus = (0..48).chain(0..48).map(|core| {
+            let first = core / 3 * 3;
+            let cache = format!("{first}-{},{}-{}", first + 2, first + 48, first + 50);
+            format!("{core},{}/{}//{cache}", core + 48, core / 6)
+        });
+        cpus.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn loops_share_an_l3_cache_if_one_has_enough_cores() {
+        assert_eq!(picked(&epyc(), 0..96, 3), "[[3, 51], [4, 52], [5, 53]]");
+        assert_eq!(picked(&epyc(), 0..48, 4), "[[3], [4], [5], [1]]");
+        assert_eq!(picked(&epyc(), [2, 3, 6, 7], 2), "[[6], [7]]");
+        assert_eq!(picked_with(&epyc(), "8-10,56-58", 0..48, 2), "[[9], [10]]");
+    }
+
+    #[test]
+    fn isolated_cores_come_first_but_only_within_the_affinity() {
+        assert_eq!(
+            picked_with(TWO_SOCKETS, "5,7,13,15", 0..16, 2),
+            "[[5, 13], [7, 15]]"
+        );
+        assert_eq!(picked_with(TWO_SOCKETS, "5,7,13,15", 0..5, 2), "[[2], [4]]");
+        assert_eq!(
+            picked_with(TWO_SOCKETS, "6,12,14", 0..16, 2),
+            "[[6, 14], [12, 4]]"
+        );
+    }
+
+    #[test]
+    fn a_cpu_outside_the_affinity_is_usable_if_it_exists() {
+        let all: Vec<_> = allowed_cpus().unwrap().collect();
+        quorate_ring::pin_to_cpu(all[0]).unwrap();
+        assert_eq!(
+            usable_cpus(&[&all[..], &[1023, 5000]].concat()).unwrap(),
+            all
+        );
+        assert!(allowed_cpus().unwrap().eq([all[0]]));
     }
 
     #[test]

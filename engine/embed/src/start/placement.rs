@@ -1,17 +1,22 @@
 //! Assigns the event loops to threads, rings and CPUs.
 
+mod layout;
+mod watch;
+
 use crate::loops::background::{Background, Mailbox};
 use crate::loops::flush_tuner::FlushTuner;
 use crate::loops::log_loop::{COMMANDS_MAX, LogDriver, LogLoop, REPORTS_MAX};
 use crate::loops::raft_loop::{Log, tags};
 use crate::loops::wait::WaitKind;
+use crate::machine::kernel::may_deadlock_in_freeze;
 use crate::machine::mount::may_block_in_writes;
-use crate::machine::topology::dedicated_cores;
 use crate::machine::write_cache::flushes_for_each_write;
 use crate::start::error::ServerError;
 use crate::thread_group;
-use quorate_config::{Cores, IoEngine, ServerConfig};
+use layout::Layout;
+use quorate_config::{IoEngine, ServerConfig};
 use quorate_observe::clock::Clock;
+use quorate_observe::metrics::loops::Loops;
 use quorate_observe::metrics::{Histogram, LogMetrics};
 use quorate_ring::{Engine, Facility, Ring, RingConfig, RingError, Waker};
 use quorate_storage::disk_io::{DiskOps, FlushMethod};
@@ -42,34 +47,29 @@ pub(super) struct Placement {
     /// Whether the log writer may replace `flush_method` with a faster one.
     tunes_flushes: bool,
     flushes_for_each_write: bool,
-    split: bool,
+    layout: Layout,
     client_loops: usize,
     pub(super) wait: WaitKind,
-    /// The CPUs reserved for the raft loop, the log writer and each client loop. A loop runs on the
-    /// first of its CPUs, and the others are hardware threads of the same core.
-    cpus: Vec<Vec<usize>>,
+    loops: Arc<Loops>,
     /// Whether submitting a write may block on the disk.
     may_block_in_writes: bool,
 }
 
 impl Placement {
-    /// Derives the layout from the configuration. With `auto`, the log gets its own thread only on
-    /// four or more cores.
+    /// Derives the placement from the configuration. Each loop will register itself in `loops`.
     pub(super) fn of(
         config: &ServerConfig,
         engine: Engine,
         flush_method: Option<FlushMethod>,
+        loops: Arc<Loops>,
     ) -> Self {
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        let split = match config.cores {
-            Cores::Fused => false,
-            Cores::Split => true,
-            Cores::Auto => cores >= 4,
-        };
+        let layout = Layout::of(config);
         let wait = match config.wait {
             quorate_config::Wait::Block => WaitKind::Block,
             quorate_config::Wait::Adaptive => WaitKind::Adaptive { spin: SPIN },
-            quorate_config::Wait::Auto if split && cores >= 4 => WaitKind::Adaptive { spin: SPIN },
+            quorate_config::Wait::Auto if layout.split && layout.has_spare_cpus => {
+                WaitKind::Adaptive { spin: SPIN }
+            }
             quorate_config::Wait::Auto => WaitKind::Block,
         };
         Self {
@@ -79,10 +79,10 @@ impl Placement {
             flush_method: flush_method.unwrap_or_default(),
             tunes_flushes: flush_method.is_none(),
             flushes_for_each_write: flushes_for_each_write(&config.topic_dir()),
-            split,
+            layout,
             client_loops: config.client_loops,
             wait,
-            cpus: cpus_of_loops(config, split),
+            loops,
             may_block_in_writes: may_block_in_writes(&config.topic_dir()),
         }
     }
@@ -95,7 +95,7 @@ impl Placement {
     }
 
     fn raft_ring(&self) -> RingConfig {
-        match self.split {
+        match self.layout.split {
             true => self.ring(RING_ENTRIES),
             false => self.disk_ring(RING_ENTRIES),
         }
@@ -124,7 +124,7 @@ impl Placement {
     /// Returns the locked memory that all of the node's rings need on io_uring.
     fn locked_bytes(&self) -> u64 {
         let of_log = self.disk_ring(LogLoop::RING_ENTRIES).locked_bytes();
-        let of_log = if self.split { of_log } else { 0 };
+        let of_log = if self.layout.split { of_log } else { 0 };
         let of_clients = self.ring(RING_ENTRIES).locked_bytes() * self.client_loops as u64;
         self.raft_ring().locked_bytes() + of_log + of_clients
     }
@@ -168,16 +168,27 @@ impl Placement {
     }
 
     /// Returns the CPUs that all threads other than the pinned loops must avoid.
-    pub(super) fn reserved_cpus(&self) -> Vec<usize> {
-        let is_used = |index: &usize| *index < 2 + self.client_loops && (*index != 1 || self.split);
-        let used = (0..self.cpus.len()).filter(is_used);
-        used.flat_map(|index| self.cpus[index].clone()).collect()
+    pub(super) fn reserved_cpus(&self) -> &[usize] {
+        &self.layout.reserved
     }
 
-    /// Pins the calling thread to the `index`-th of the configured CPUs: raft loop, log writer,
-    /// client loops, in this order.
-    pub(super) fn pin(&self, index: usize) {
-        if let Some(&cpu) = self.cpus.get(index).and_then(|cpus| cpus.first())
+    /// Watches the pinned loops, if there are any, until the returned sender is dropped.
+    pub(super) fn watch(&self, clock: Clock) -> Result<Option<SyncSender<()>>, ServerError> {
+        if self.layout.reserved.is_empty() {
+            return Ok(None);
+        }
+        watch::start(Arc::clone(&self.loops), self.layout.reserved.clone(), clock)
+            .map(Some)
+            .map_err(ServerError::os(
+                "start the thread that watches the pinned loops",
+            ))
+    }
+
+    /// Registers the calling thread as a loop, and pins it if it has a CPU. `index` counts the raft
+    /// loop, the log writer and the client loops, in this order.
+    pub(super) fn pin(&self, index: usize, clock: Clock) {
+        let cpu = self.layout.cpus.get(index).copied().flatten();
+        if let Some(cpu) = cpu
             && let Err(error) = quorate_ring::pin_to_cpu(cpu)
         {
             tracing::warn!(
@@ -187,6 +198,28 @@ impl Placement {
                  that this process may use"
             );
         }
+        let name = match index {
+            0 => "raft".to_owned(),
+            1 => "log".to_owned(),
+            _ => format!("client-{}", index - 2),
+        };
+        self.loops.register(name, cpu, clock.instant());
+    }
+
+    /// Prepares the ring that writes the log for the limits of the host and its kernel.
+    fn prepare_disk_ring(&self, ring: &mut Ring) -> Result<(), ServerError> {
+        if self.may_block_in_writes && !self.layout.split {
+            ring.write_in_workers();
+        } else if ring.engine() == Engine::Uring && may_deadlock_in_freeze() {
+            tracing::info!(
+                "this kernel may deadlock if the file system is frozen during a write \
+                 (CVE-2024-53052), so the log's writes take a slower path. Linux 6.1.116, 6.6.60, \
+                 6.11.7 and 6.12 have the fix"
+            );
+            ring.write_in_workers();
+        }
+        ring.reserve_disk_thread()
+            .map_err(ServerError::os("start a disk thread"))
     }
 
     pub(super) fn start_log(
@@ -201,10 +234,8 @@ impl Placement {
         let tuner = self
             .tunes_flushes
             .then(|| FlushTuner::new(self.flushes_for_each_write));
-        if !self.split {
-            if self.may_block_in_writes {
-                ring.write_in_workers();
-            }
+        if !self.layout.split {
+            self.prepare_disk_ring(ring)?;
             let tag = u64::from(tags::LOG) << 56;
             let ops = DiskOps {
                 data: tag | 1,
@@ -217,20 +248,22 @@ impl Placement {
         }
         let reports = Mailbox::new(REPORTS_MAX, ring.waker());
         let (made, waker) = sync_channel(1);
+        let (prepared, preparation) = sync_channel(1);
         let (commands_out, commands_in) = sync_channel(1);
         let to_raft = Arc::clone(&reports);
         let (background, wait) = (background.clone(), self.wait);
         let placement = self.clone();
         spawn("log", move || {
             let config = placement.disk_ring(LogLoop::RING_ENTRIES);
-            let Some(ring) = placement.open_and_report(&config, &made) else {
+            let Some(mut ring) = placement.open_and_report(&config, &made) else {
                 return;
             };
+            let _ = prepared.send(placement.prepare_disk_ring(&mut ring));
             let Ok(commands) = commands_in.recv() else {
                 return;
             };
             let background = background.for_loop(ring.waker());
-            placement.pin(1);
+            placement.pin(1, clock);
             LogLoop::new(
                 ring,
                 clock,
@@ -247,6 +280,9 @@ impl Placement {
             .run();
         })?;
         let waker = waker.recv().map_err(|_| ServerError::Panicked("log"))??;
+        preparation
+            .recv()
+            .map_err(|_| ServerError::Panicked("log"))??;
         let commands = Mailbox::new(COMMANDS_MAX, waker);
         let _ = commands_out.send(Arc::clone(&commands));
         Ok(Log::Split {
@@ -255,44 +291,6 @@ impl Placement {
             reports,
         })
     }
-}
-
-/// Returns the CPUs that `quorate.pin.cpus` assigns to each loop.
-fn cpus_of_loops(config: &ServerConfig, split: bool) -> Vec<Vec<usize>> {
-    if !config.pins_automatically() {
-        return config.pin_cpus.iter().map(|cpu| vec![*cpu]).collect();
-    }
-    let loops = 1 + usize::from(split) + config.client_loops;
-    let mut cores = match dedicated_cores(loops) {
-        Ok(cores) => cores,
-        Err(error) => {
-            tracing::warn!(
-                %error,
-                "quorate.pin.cpus=auto cannot read the CPU topology, so no loop is pinned. Mount \
-                 /sys, or list the CPUs in the setting"
-            );
-            return Vec::new();
-        }
-    };
-    let cpus = Vec::from_iter(cores.iter().map(|cpus| cpus[0]));
-    if cpus.len() < loops {
-        tracing::warn!(
-            ?cpus,
-            "quorate.pin.cpus=auto pins only {} of {loops} loops. Each loop needs a physical core \
-             on the same NUMA node, and the other threads need one more. Allow more CPUs",
-            cpus.len()
-        );
-    } else {
-        tracing::info!(
-            ?cpus,
-            "quorate.pin.cpus=auto pins each loop to its own core"
-        );
-    }
-    if !split && !cores.is_empty() {
-        // The second place belongs to the log writer, which has no thread of its own.
-        cores.insert(1, Vec::new());
-    }
-    cores
 }
 
 /// Starts a thread that lives as long as the node.

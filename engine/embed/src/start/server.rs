@@ -49,6 +49,7 @@ use quorate_net::peers::{PeerOptions, Peers, Traffic};
 use quorate_observe::admin::{Admin, Facts, FileSystemFacts, Pages, Shared, inquiry};
 use quorate_observe::clock::Clock;
 use quorate_observe::latency::StatusPage;
+use quorate_observe::metrics::loops::Loops;
 use quorate_observe::metrics::{LogQueue, Metrics};
 use quorate_replica::client_service::{ClientService, ProducerIds};
 use quorate_replica::replica::{
@@ -278,6 +279,7 @@ impl Node {
         let (inquirer, respondent) = inquiry::inquiry(Arc::clone(&waker));
         // Start the admin listener first, because opening the log may take a long time.
         let pages = self.pages(inquirer, P::log_queue);
+        let loops = pages.loops();
         if let Some(LoopEnd { link, .. }) = &self.state {
             link.pages.get_or_init(|| Arc::downgrade(&pages));
             thread_group::keep(Arc::clone(&pages));
@@ -313,7 +315,7 @@ impl Node {
         let asked = stop.clone();
         let (ended, result) = sync_channel(1);
         spawn("raft", move || {
-            _ = ended.send(self.run_raft_loop(opened, asked, &waker, respondent, process))
+            _ = ended.send(self.run_raft_loop(opened, asked, &waker, respondent, loops, process))
         })?;
         let refusal = result.recv().map_err(|_| ServerError::Panicked("raft"))??;
         match stop.second_signal() {
@@ -421,10 +423,11 @@ impl Node {
         stop: StopRequest,
         waker: &OnceLock<Waker>,
         respondent: inquiry::Respondent,
+        loops: Arc<Loops>,
         mut process: impl Process,
     ) -> Result<Option<String>, ServerError> {
-        let mut placement = Placement::of(&self.config, self.engine, self.flush_method);
-        process.reserve_cpus(&placement.reserved_cpus());
+        let mut placement = Placement::of(&self.config, self.engine, self.flush_method, loops);
+        process.reserve_cpus(placement.reserved_cpus());
         let clock = self.clock;
         let now = clock.read();
         let mut ring = placement.open_raft_ring()?;
@@ -549,7 +552,9 @@ impl Node {
             self.config.commit_slow_ms,
             problems.clone(),
         )
+        .with_unflushed_bytes_max(self.config.unflushed_bytes_max)
         .with_page(self.page.take());
+        let _watch = placement.watch(clock)?;
         let what = "start the thread that reports to systemd";
         process
             .on_running(Arc::clone(&self.metrics.raft), ring.waker())
@@ -589,7 +594,7 @@ impl Node {
         let raft_loop = RaftLoop::start(parts, Some(history), guard)
             .with_first_voters(listed, is_restoring)
             .with_own_fault(own_fault);
-        placement.pin(0);
+        placement.pin(0, clock);
         let result = raft_loop.run_with(state);
         client_stop.store(true, Ordering::Release);
         Ok(result?)
@@ -636,7 +641,7 @@ impl Node {
                 let Ok(answers) = responses_in.recv() else {
                     return;
                 };
-                placement.pin(2 + index);
+                placement.pin(2 + index, clock);
                 let lane = ClientLane {
                     requests: to_raft,
                     answers,

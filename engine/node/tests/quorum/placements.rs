@@ -8,6 +8,8 @@ use crate::common::{
 };
 use crate::quorum::transfer::ensure_leader;
 use quorate_testbed::{Network, Voters, Way};
+use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_setaffinity};
+use std::error::Error;
 use std::fs;
 use std::time::Duration;
 
@@ -103,8 +105,8 @@ fn distant_follower_pipelines_its_fetches_by_itself() -> TestResult {
 
 #[test]
 fn only_the_raft_loop_runs_on_its_cpu() -> TestResult {
-    let allowed = rustix::thread::sched_getaffinity(None)?;
-    let mut cpus = (0..rustix::thread::CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
+    let allowed = sched_getaffinity(None)?;
+    let mut cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
     let (Some(cpu), Some(_)) = (cpus.next(), cpus.next()) else {
         panic!("this test needs two CPUs");
     };
@@ -137,17 +139,69 @@ fn automatic_pinning_reserves_the_cpu_that_it_reports() -> TestResult {
 
 fn assert_only_raft_runs_on(voter: &Voters, cpu: usize) -> TestResult {
     voter.append("one\n")?;
+    // A thread that the loop has just spawned may not have left the CPU yet.
+    wait_for("only the raft loop may use its CPU", || {
+        let on_it = threads_on(voter, cpu).ok()?;
+        matches!(&on_it[..], [(name, _)] if name == "raft\n").then_some(())
+    });
+    Ok(())
+}
+
+/// Returns the name and the id of each thread that may run on `cpu`.
+fn threads_on(voter: &Voters, cpu: usize) -> Result<Vec<(String, Option<Pid>)>, Box<dyn Error>> {
     let mut on_it = Vec::new();
     for task in fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {
         let task = task?;
-        let id = rustix::process::Pid::from_raw(task.file_name().to_string_lossy().parse()?);
+        let id = Pid::from_raw(task.file_name().to_string_lossy().parse()?);
         let name = fs::read_to_string(task.path().join("comm")).unwrap_or_default();
-        // The kernel chooses the CPUs of io_uring's worker threads.
-        let may_run = rustix::thread::sched_getaffinity(id).is_ok_and(|set| set.is_set(cpu));
-        if may_run && !name.starts_with("iou-") {
-            on_it.push(name);
+        let may_run = sched_getaffinity(id).is_ok_and(|set| set.is_set(cpu));
+        if may_run {
+            on_it.push((name, id));
         }
     }
-    assert_eq!(on_it, ["raft\n"]);
-    Ok(())
+    Ok(on_it)
+}
+
+#[test]
+fn a_loop_that_loses_its_cpu_is_a_problem_until_the_cpu_is_given_back() -> TestResult {
+    let all = sched_getaffinity(None)?;
+    assert!(all.count() > 1, "this test needs two CPUs");
+    let cpu = rustix::thread::sched_getcpu();
+    let settings = format!("quorate.cores=split\nquorate.pin.cpus={cpu}\nio.engine=threads");
+    let voter = voters(1).setting(settings).start()?;
+    assert_only_raft_runs_on(&voter, cpu)?;
+    let page = |path| get(&voter.admin_address(1), path).expect("a response").body;
+    let problems = || {
+        [
+            page("/metrics").contains("quorate_problem{kind=\"placement\",node=\"1\"} 1"),
+            page("/readyz?verbose").contains("[!]placement: node 1 at loop raft"),
+            page("/api/status").contains("\"kind\":\"placement\""),
+            page("/api/status").contains("\"is_misplaced\":true"),
+        ]
+    };
+    assert_eq!(problems(), [false; 4]);
+    let on_its_cpu = format!("quorate_loop_cpu{{loop=\"raft\"}} {cpu}\n");
+    assert!(page("/metrics").contains(&on_its_cpu));
+    assert!(page("/metrics").contains("quorate_loop_pinned_cpu{loop=\"log\"} -1\n"));
+
+    let mut others = all;
+    others.unset(cpu);
+    sched_setaffinity(threads_on(&voter, cpu).expect("threads")[0].1, &others)?;
+    voter.wait_for_log(1, &["placement: the raft loop runs on CPU"]);
+    voter.append("two\n")?;
+    assert_eq!(problems(), [true; 4]);
+    assert!(!page("/metrics").contains(&on_its_cpu));
+    wait_for("readiness", || (page("/readyz") == "ok\n").then_some(()));
+
+    // Reset every thread, as a change of the cpuset does. The loop comes last, because the node
+    // reacts to its affinity.
+    let other = (0..CpuSet::MAX_CPU).find(|cpu| others.is_set(*cpu));
+    let mut threads = threads_on(&voter, other.expect("two CPUs")).expect("threads");
+    threads.sort_by_key(|(name, _)| name == "raft\n");
+    for (_, id) in threads {
+        let _ = sched_setaffinity(id, &all);
+    }
+    voter.wait_for_log(1, &["each pinned loop runs on its CPU again"]);
+    assert_eq!(problems(), [false; 4]);
+    assert_only_raft_runs_on(&voter, cpu)
 }

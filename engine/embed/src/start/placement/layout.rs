@@ -1,0 +1,237 @@
+//! Decides whether the log writer gets a loop of its own, and which CPU each loop gets.
+//!
+//! A process does not inherit isolated CPUs (`isolcpus=`) in its affinity, but it may pin a thread
+//! to one. So a list in `quorate.pin.cpus` can add CPUs to those of the affinity, and they count
+//! when the node decides whether to split its loops. `auto` never leaves the affinity, because the
+//! isolated CPUs may belong to another application.
+
+use crate::machine::topology::{
+    SYSFS_CPUS, allowed_cpus, dedicated_cores, isolated_cpus, usable_cpus,
+};
+use quorate_config::{Cores, ServerConfig};
+use quorate_observe::metrics::loops::cpu_list;
+use std::path::Path;
+use std::thread;
+
+/// The assignment of a node's loops to threads and CPUs.
+#[derive(Clone, Debug)]
+pub(super) struct Layout {
+    pub split: bool,
+    /// Whether the raft loop and the log loop can each keep a CPU busy without delaying others.
+    pub has_spare_cpus: bool,
+    /// The CPUs of the raft loop, the log writer and the client loops, in this order.
+    pub cpus: Vec<Option<usize>>,
+    /// The CPUs that all threads other than the pinned loops must avoid.
+    pub reserved: Vec<usize>,
+    /// The CPUs in `quorate.pin.cpus` that no loop runs on.
+    unused: Vec<usize>,
+}
+
+/// The settings and the properties of the host that determine a layout.
+struct Inputs<'a> {
+    cores: Cores,
+    client_loops: usize,
+    /// The CPUs in `quorate.pin.cpus`, or `None` for `auto`.
+    listed: Option<&'a [usize]>,
+    /// The listed CPUs to which a thread can be pinned.
+    usable: Vec<usize>,
+    /// The inherited affinity.
+    allowed: Vec<usize>,
+    /// The size of the affinity, or the CPU quota if that is less.
+    parallelism: usize,
+    sysfs: &'a Path,
+}
+
+impl Layout {
+    /// Derives the layout on this host, and warns about settings that it cannot follow.
+    pub(super) fn of(config: &ServerConfig) -> Self {
+        let inputs = Inputs {
+            cores: config.cores,
+            client_loops: config.client_loops,
+            listed: (!config.pins_automatically()).then_some(&config.pin_cpus),
+            usable: usable_cpus(&config.pin_cpus).unwrap_or_default(),
+            allowed: allowed_cpus().into_iter().flatten().collect(),
+            parallelism: thread::available_parallelism().map_or(1, usize::from),
+            sysfs: Path::new(SYSFS_CPUS),
+        };
+        let layout = inputs.layout();
+        if !layout.unused.is_empty() {
+            tracing::warn!(
+                "no loop runs on CPU {} of quorate.pin.cpus. The second CPU of the list needs \
+                 quorate.cores=split, and further ones need quorate.client.loops. Change those \
+                 settings, or shorten the list",
+                cpu_list(&layout.unused)
+            );
+        }
+        layout
+    }
+}
+
+impl Inputs<'_> {
+    fn layout(&self) -> Layout {
+        let isolated = isolated_cpus(self.sysfs);
+        let has_spare_cpus = self.has_spare_cpus(&isolated);
+        let split = match self.cores {
+            Cores::Fused => false,
+            Cores::Split => true,
+            Cores::Auto => has_spare_cpus,
+        };
+        let mut cores = match self.listed {
+            Some(listed) => listed.iter().map(|cpu| vec![*cpu]).collect(),
+            None => self.pick(split, &isolated),
+        };
+        let mut unused = cores
+            .split_off(cores.len().min(2 + self.client_loops))
+            .concat();
+        if !split && cores.len() > 1 {
+            let of_log = std::mem::take(&mut cores[1]);
+            // A list that pins client loops cannot leave out the second place.
+            if cores.len() == 2 || self.cores == Cores::Auto {
+                unused = [of_log, unused].concat();
+            }
+        }
+        let mut reserved = cores.concat();
+        // The scheduler never moves a thread off an isolated CPU, so threads would pile up there.
+        let is_shared = |cpu| !reserved.contains(cpu) && !isolated.contains(cpu);
+        if !reserved.is_empty() && self.allowed.iter().any(is_shared) {
+            reserved.extend(isolated);
+        }
+        reserved.sort_unstable();
+        reserved.dedup();
+        let cpus = cores.iter().map(|core| core.first().copied()).collect();
+        Layout {
+            split,
+            has_spare_cpus,
+            cpus,
+            reserved,
+            unused,
+        }
+    }
+
+    /// Returns whether the node has four CPUs, or three of which two are isolated for its loops.
+    fn has_spare_cpus(&self, isolated: &[usize]) -> bool {
+        let added = self.usable.iter().filter(|cpu| !self.allowed.contains(cpu));
+        let has_quota = self.parallelism < self.allowed.len();
+        let total = self.parallelism + if has_quota { 0 } else { added.count() };
+        let candidates = if self.listed.is_some() {
+            &self.usable
+        } else {
+            &self.allowed
+        };
+        let dedicated = candidates.iter().filter(|cpu| isolated.contains(cpu));
+        total >= 4 || (total == 3 && dedicated.count() >= 2)
+    }
+
+    /// Picks the cores for `quorate.pin.cpus=auto`, and returns the allowed CPUs of each.
+    fn pick(&self, split: bool, isolated: &[usize]) -> Vec<Vec<usize>> {
+        let loops = 1 + usize::from(split) + self.client_loops;
+        let mut cores = match dedicated_cores(self.sysfs, &self.allowed, loops) {
+            Ok(cores) => cores,
+            Err(error) => {
+                tracing::warn!(
+                    %error,
+                    "quorate.pin.cpus=auto cannot read the CPU topology, so no loop is pinned. \
+                     Mount /sys, or list the CPUs in the setting"
+                );
+                return Vec::new();
+            }
+        };
+        let cpus: Vec<_> = cores.iter().map(|cpus| cpus[0]).collect();
+        if cpus.len() < loops {
+            tracing::warn!(
+                ?cpus,
+                "quorate.pin.cpus=auto pins only {} of {loops} loops. Each loop needs a physical \
+                 core on the same NUMA node, and the other threads need one more. Allow more CPUs",
+                cpus.len()
+            );
+        } else {
+            tracing::info!(
+                ?cpus,
+                "quorate.pin.cpus=auto pins each loop to its own core"
+            );
+        }
+        if !isolated.is_empty() && !isolated.iter().any(|cpu| self.allowed.contains(cpu)) {
+            tracing::info!(
+                "the isolated CPUs {} are outside the affinity of this process. To let \
+                 quorate.pin.cpus=auto use them, add them with taskset or systemd's CPUAffinity=",
+                cpu_list(isolated)
+            );
+        }
+        if !split && !cores.is_empty() {
+            // The second place belongs to the log writer, which has no thread of its own.
+            cores.insert(1, Vec::new());
+        }
+        cores
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::topology::tests::sysfs;
+
+    /// Describes the layout on a host with eight cores, of which the last four are isolated.
+    fn layout(allowed: &[usize], listed: Option<&[usize]>, change: fn(&mut Inputs<'_>)) -> String {
+        let root = sysfs("0// 1// 2// 3// 4// 5// 6// 7//", "4-7");
+        let mut inputs = Inputs {
+            cores: Cores::Auto,
+            client_loops: 0,
+            listed,
+            usable: listed.unwrap_or_default().to_vec(),
+            allowed: allowed.to_vec(),
+            parallelism: allowed.len(),
+            sysfs: root.path(),
+        };
+        change(&mut inputs);
+        let layout = inputs.layout();
+        format!(
+            "{} {:?} reserved={} unused={}",
+            if layout.split { "split" } else { "fused" },
+            layout.cpus.iter().flatten().collect::<Vec<_>>(),
+            cpu_list(&layout.reserved),
+            cpu_list(&layout.unused)
+        )
+    }
+
+    #[test]
+    fn two_isolated_cpus_split_the_loops() {
+        let split = "split [4, 6] reserved=4-7 unused=";
+        assert_eq!(layout(&[0, 1], Some(&[4, 6]), |_| ()), split);
+        assert_eq!(layout(&[0], Some(&[4, 6]), |_| ()), split);
+        assert_eq!(layout(&[0, 4, 6], None, |_| ()), split);
+    }
+
+    #[test]
+    fn a_quota_or_a_cpuset_keeps_the_loops_fused_and_the_unused_cpu_is_named() {
+        let fused = "fused [4] reserved=4-7 unused=6";
+        assert_eq!(
+            layout(&[0, 1, 2], Some(&[4, 6]), |inputs| inputs.parallelism = 2),
+            fused
+        );
+        assert_eq!(
+            layout(&[0, 1], Some(&[4, 6]), |inputs| inputs.usable.clear()),
+            fused
+        );
+    }
+
+    #[test]
+    fn the_placeholder_before_the_client_loops_is_not_reported_as_unused() {
+        let found = layout(&[0], Some(&[4, 5, 6, 7]), |inputs| {
+            inputs.cores = Cores::Fused;
+            inputs.client_loops = 1;
+        });
+        assert_eq!(found, "fused [4, 6] reserved=4-7 unused=7");
+    }
+
+    #[test]
+    fn other_threads_keep_isolated_cpus_if_nothing_is_pinned_or_they_have_no_others() {
+        assert_eq!(
+            layout(&[0, 4, 5], Some(&[]), |_| ()),
+            "fused [] reserved= unused="
+        );
+        assert_eq!(
+            layout(&[4, 5, 6], None, |_| ()),
+            "split [4, 5] reserved=4-5 unused="
+        );
+    }
+}

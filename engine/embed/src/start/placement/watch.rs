@@ -1,0 +1,79 @@
+//! Notices when a pinned loop loses its CPU, and pins it again where that is right.
+//!
+//! The kernel can reset the affinity of every thread when a cpuset changes or a CPU goes offline,
+//! and an operator can do so with `taskset`. If the loop's new affinity still contains its CPU, the
+//! node pins the loop again. Otherwise the CPU was taken away, so the node only warns, and waits
+//! until the CPU is given back. It never widens an affinity that was set from outside.
+
+use crate::thread_group;
+use quorate_observe::clock::Clock;
+use quorate_observe::metrics::loops::{LoopThread, Loops};
+use quorate_problems::throttle::Throttle;
+use rustix::thread::{CpuSet, sched_setaffinity};
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::time::Duration;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The rate limit of the lines about renewed pinning. A container runtime may rewrite a cpuset
+/// every few seconds.
+const RENEWAL_LINES: Throttle = Throttle::new(8, 600_000);
+
+/// Starts the thread that watches `loops` until the returned sender is dropped.
+pub(super) fn start(
+    loops: Arc<Loops>,
+    reserved: Vec<usize>,
+    clock: Clock,
+) -> io::Result<SyncSender<()>> {
+    let (stop, stopped) = sync_channel(0);
+    thread_group::spawn("placement", move || {
+        let mut lines = RENEWAL_LINES;
+        let mut reported = Vec::new();
+        while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            let threads = loops.threads();
+            let renewed: Vec<_> = threads
+                .iter()
+                .filter(|thread| pin_again(thread))
+                .map(|thread| &thread.name)
+                .collect();
+            if !renewed.is_empty() {
+                let pinned = threads.iter().filter(|thread| thread.pinned_cpu.is_some());
+                let ids: Vec<_> = pinned.map(|thread| thread.id).collect();
+                quorate_ring::renew_reservation(&reserved, &ids);
+                if lines.admit(clock.instant()).is_some() {
+                    tracing::info!(
+                        loops = ?renewed,
+                        "pinned loops again whose CPU affinity was changed from outside"
+                    );
+                }
+            }
+            let problems: Vec<_> = threads
+                .iter()
+                .filter_map(LoopThread::misplacement)
+                .collect();
+            for problem in problems.iter().filter(|one| !reported.contains(*one)) {
+                tracing::warn!("placement: {problem}");
+            }
+            if problems.is_empty() && !reported.is_empty() {
+                tracing::info!("each pinned loop runs on its CPU again");
+            }
+            reported = problems;
+        }
+    })?;
+    Ok(stop)
+}
+
+/// Pins a loop whose affinity contains its CPU and others. Returns whether it did.
+fn pin_again(thread: &LoopThread) -> bool {
+    let (Some(cpu), Some(allowed)) = (thread.pinned_cpu, thread.allowed_cpus()) else {
+        return false;
+    };
+    if allowed.len() == 1 || !allowed.contains(&cpu) {
+        return false;
+    }
+    let mut only = CpuSet::new();
+    only.set(cpu);
+    sched_setaffinity(Some(thread.id), &only).is_ok()
+}
