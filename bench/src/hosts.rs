@@ -132,7 +132,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut session = Session {
         arguments,
         fleet: &fleet,
-        survey: fleet.survey(names)?,
+        survey: Survey::confirmed(|| fleet.survey(names.clone()))?,
         conclusions: Vec::new(),
         page: Page::new(),
     };

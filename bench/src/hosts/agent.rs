@@ -138,6 +138,10 @@ impl Agent {
             Request::Listen(addresses) => self.listen(&addresses)?,
             Request::Connect(addresses) => connect_to_all(&addresses)?,
             Request::TimeFsync => {
+                // The copied binaries must not be written back during a measurement.
+                for binary in ["quorate", "quorate-bench"] {
+                    File::open(binary)?.sync_all()?;
+                }
                 let flushes = bound::flushes(&std::env::current_dir()?, 1)?;
                 return Ok(serde_json::to_string(&Timing::of(&flushes))?);
             }

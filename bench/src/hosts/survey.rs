@@ -3,6 +3,7 @@
 //! Commit latency hides one slow host, because the other two are a majority. That host matters as
 //! soon as another one fails or restarts, so each disk and each link is measured by itself.
 
+use crate::key_calls::Outcome;
 use crate::latency::Latencies;
 use crate::output::duration;
 use crate::sweep::summary::Table;
@@ -15,6 +16,9 @@ pub(super) const LINKS: [(usize, usize); 3] = [(0, 1), (0, 2), (1, 2)];
 /// [`SLOW_MARGIN_US`]. The margin keeps scheduling noise from blaming a host.
 const SLOW_FACTOR: f64 = 2.0;
 const SLOW_MARGIN_US: f64 = 200.0;
+
+/// The number of measurements in which a disk or a link must be slow before it is named.
+const ATTEMPTS: usize = 3;
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Timing {
@@ -53,6 +57,25 @@ fn outliers(timings: [Timing; 3]) -> (f64, Vec<usize>) {
 }
 
 impl Survey {
+    /// Repeats `measure` while anything seems slow, and keeps the best timing of each disk and
+    /// link, so that a brief stall blames no host.
+    pub(super) fn confirmed(mut measure: impl FnMut() -> Outcome<Self>) -> Outcome<Self> {
+        let mut best = measure()?;
+        for _ in 1..ATTEMPTS {
+            if best.findings().is_empty() {
+                break;
+            }
+            let next = measure()?;
+            let kept = best.fsyncs.iter_mut().chain(&mut best.links);
+            for (kept, new) in kept.zip(next.fsyncs.into_iter().chain(next.links)) {
+                if new.p50_us < kept.p50_us {
+                    *kept = new;
+                }
+            }
+        }
+        Ok(best)
+    }
+
     fn link_name(&self, link: usize) -> String {
         let (from, to) = LINKS[link];
         format!("{} and {}", self.names[from], self.names[to])
@@ -121,18 +144,29 @@ impl Survey {
 mod tests {
     use super::*;
 
-    fn findings(fsyncs: [u32; 3], links: [u32; 3]) -> String {
+    fn survey(fsyncs: [u32; 3], links: [u32; 3]) -> Survey {
         let timing = |micros: u32| Timing {
             p50_us: micros.into(),
             p99_us: None,
         };
-        let survey = Survey {
+        Survey {
             names: ["a", "b", "c"].map(str::to_owned),
             fsyncs: fsyncs.map(timing),
             links: links.map(timing),
             client: timing(50),
-        };
-        survey.findings().concat()
+        }
+    }
+
+    fn findings(fsyncs: [u32; 3], links: [u32; 3]) -> String {
+        let survey = Survey::confirmed(|| Ok(survey(fsyncs, links)));
+        survey.unwrap().findings().concat()
+    }
+
+    #[test]
+    fn a_brief_stall_blames_no_host() {
+        let mut fsyncs = [[400, 60_000, 400], [9000, 400, 400]].into_iter();
+        let survey = Survey::confirmed(|| Ok(survey(fsyncs.next().unwrap(), [90; 3])));
+        assert!(survey.unwrap().findings().is_empty());
     }
 
     #[test]
