@@ -35,7 +35,11 @@ pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<Answered> {
 fn read_answer(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let (mut text, mut bytes) = (Vec::new(), [0; 16 * 1024]);
     loop {
-        let count = stream.read(&mut bytes)?;
+        let count = match stream.read(&mut bytes) {
+            // The kernel does not restart a read that has a timeout.
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            result => result?,
+        };
         text.extend_from_slice(&bytes[..count]);
         if count == 0 || length_of(&text).is_some_and(|length| text.len() >= length) {
             return Ok(text);

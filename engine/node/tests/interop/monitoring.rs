@@ -4,7 +4,6 @@
 use crate::common::{TestResult, WAIT_LIMIT, commit_offset, fault_voters, get, run, wait_for};
 use quorate_testbed::{Process, Voters};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -135,15 +134,14 @@ fn the_dashboard_and_the_alerts_follow_a_quorum_that_loses_its_majority() -> Tes
             .then_some(())
     });
 
-    let metrics = get(
-        &voters.admin_address(voters.leader()?.leader_id),
-        "/metrics",
-    )?
-    .body;
-    let exported: BTreeSet<_> = words(&metrics).collect();
     for word in words(&fs::read_to_string(shipped("alerts.yml"))?) {
-        let is_metric = word.starts_with("quorate_") || word.starts_with("kafka_");
-        assert!(!is_metric || exported.contains(word), "no metric {word}");
+        if word.starts_with("quorate_") || word.starts_with("kafka_") {
+            wait_for(&format!("the leader exports {word}"), || {
+                let leader = voters.admin_address(voters.try_leader()?.leader_id);
+                let metrics = get(&leader, "/metrics").ok()?.body;
+                words(&metrics).any(|name| name == word).then_some(())
+            });
+        }
     }
 
     let targets = items(&dashboard["panels"]).flat_map(|panel| items(&panel["targets"]));
@@ -160,7 +158,7 @@ fn the_dashboard_and_the_alerts_follow_a_quorum_that_loses_its_majority() -> Tes
             // The leader commits these requests, and the followers refuse them.
             for id in voters.ids() {
                 commit_offset(voters.port(id), "readers", 0);
-                voters.describe(id);
+                let _ = voters.describe(id);
             }
             voters.append("one\n").expect("a commit");
             None

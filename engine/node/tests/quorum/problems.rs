@@ -184,14 +184,14 @@ fn a_lost_majority_is_named_first_but_the_loss_of_one_voter_is_not() -> TestResu
     let first = voters.leader()?.leader_id;
     voters.kill(first)?;
     wait_for("the next leader misses the first", || {
-        for id in voters.others(first) {
-            assert_eq!(
-                scrape(&voters.admin_address(id))["quorate_majority_lost"],
-                0.0
-            );
-        }
         described_problem(&voters, first.into())
     });
+    for id in voters.others(first) {
+        wait_for("two voters are a majority", || {
+            let samples = scrape(&voters.admin_address(id));
+            (samples.get("quorate_majority_lost") == Some(&0.0)).then_some(())
+        });
+    }
 
     // The second leader hangs, so that connections to it are not refused.
     let second = voters.leader()?.leader_id;

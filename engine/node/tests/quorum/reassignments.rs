@@ -88,9 +88,13 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
         assert_eq!(target.log_end_offset, voter.log_end_offset);
     }
     assert_eq!(info.target_voters.len(), 4);
-    let is_reassigning =
-        || scrape(&voters.admin_address(1))["quorate_reassignment_in_progress"] > 0.0;
-    wait_for("the metric is set", || is_reassigning().then_some(()));
+    let wait_for_metric = |value: f64| {
+        wait_for("the metric of the reassignment", || {
+            let samples = scrape(&voters.admin_address(1));
+            (samples.get("quorate_reassignment_in_progress") == Some(&value)).then_some(())
+        });
+    };
+    wait_for_metric(1.0);
 
     let waited = thread::scope(|scope| {
         let waiter = scope.spawn(|| quorum(&voters, "reassign --voters 4,1,2,3 --wait"));
@@ -100,7 +104,7 @@ fn wait_fails_if_another_request_cancels_the_reassignment() -> TestResult {
         quorum(&voters, "reassign --cancel --wait").expect_success();
         waiter.join().expect("no panic")
     });
-    wait_for("the metric is reset", || (!is_reassigning()).then_some(()));
+    wait_for_metric(0.0);
     assert!(!waited.status.success(), "{waited:?}");
     assert!(
         waited.stderr.contains("cancelled or replaced"),
