@@ -145,6 +145,8 @@ impl Progress {
     /// the response was received.
     pub(crate) fn on_snapshot_fetch(&mut self, now: Instant, connection: u64) {
         (self.last_fetch, self.connection) = (Some(now), connection);
+        // The log end of an earlier Fetch does not make the replica caught up as of this time.
+        self.leader_end = Offset(i64::MAX);
         self.is_silent = false;
         self.has_left = false;
     }
@@ -287,6 +289,14 @@ mod tests {
         progress.on_fetch(ms(4), Offset(14), Offset(14));
         assert_eq!(progress.last_caught_up, Some(ms(4)));
         assert_eq!(progress.last_fetch, Some(ms(4)));
+    }
+
+    #[test]
+    fn replica_that_has_only_loaded_a_snapshot_is_not_caught_up() {
+        let mut progress = Progress::new(ReplicaKey::of(2));
+        progress.on_snapshot_fetch(ms(1), 1);
+        progress.on_fetch(ms(2), Offset(5), Offset(900));
+        assert_eq!(progress.last_caught_up, None);
     }
 
     #[test]

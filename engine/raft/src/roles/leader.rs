@@ -489,7 +489,12 @@ impl Raft {
         if request.replica.id == local_id || request.replica.id < 0 {
             return;
         }
-        let visible_end = leader.end_for(request.replica, log_end);
+        // A new leader serves observers nothing yet, which must not make an empty one caught up.
+        let visible_end = if leader.high_watermark.is_some() {
+            leader.end_for(request.replica, log_end)
+        } else {
+            log_end
+        };
         let opens = request.session.is_some_and(|session| session.is_first());
         let may_open = opens && (is_voter || leader.observers.let_pipeline(now));
         let progress = if is_voter {
