@@ -278,12 +278,16 @@ impl World {
         access_control.last_iteration_at = self.now;
         let limit = self.reads_end_within();
         let now = self.nodes[node].clocks(self.now);
-        for client in 0..CLIENTS {
-            let committed = self.checkers.committed.log();
-            let mut sent = self.permissions.forbidden[client].iter();
-            if let Some(offset) = sent.find_map(|content| committed.offset_of(*content)) {
-                return Err(Violation::WrittenWithoutRight { offset });
+        // A batch is forbidden when it is sent, so each committed batch needs only one check.
+        let committed = self.checkers.committed.log();
+        let unchecked = std::mem::replace(&mut self.permissions.checked_end, committed.end());
+        for entry in committed.from(unchecked) {
+            let mut by_client = self.permissions.forbidden.iter();
+            if by_client.any(|sent| sent.contains(&entry.content)) {
+                return Err(Violation::WrittenWithoutRight { offset: entry.base });
             }
+        }
+        for client in 0..CLIENTS {
             let Some(at) = self.permissions.removed_at[client] else {
                 continue;
             };

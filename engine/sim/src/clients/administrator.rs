@@ -25,6 +25,8 @@ pub(crate) struct Permissions {
     /// The content hashes of the batches that each client has sent since its permission was
     /// revoked.
     pub(crate) forbidden: [Vec<u64>; CLIENTS],
+    /// The offset up to which the committed log has no forbidden batch.
+    pub(crate) checked_end: quorate_raft::Offset,
     /// The end time of the run's long network partition, if one has begun. One client's permission
     /// stays revoked until then.
     pub(crate) long_partition_ends: Option<Nanos>,
