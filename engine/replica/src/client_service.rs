@@ -40,6 +40,7 @@ mod reads;
 mod reassignments;
 mod refusals;
 mod retry_search;
+mod unknown_topics;
 mod unsupported;
 mod voters;
 mod waiting;
@@ -65,6 +66,7 @@ use quorate_security::{SecurityError, answer_without_security};
 use quorate_wire::fetch::FetchResponse;
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
+use unknown_topics::UnknownTopics;
 use waiting::Waiting;
 
 /// Handles client requests for one replica, and tracks those that await a response.
@@ -72,6 +74,7 @@ pub struct ClientService {
     pub(crate) broker: Broker,
     producer_ids: ProducerIds,
     waiting: Waiting,
+    unknown_topics: UnknownTopics,
 }
 
 impl ClientService {
@@ -88,6 +91,7 @@ impl ClientService {
             broker: Broker::new(identity, directory, options),
             producer_ids,
             waiting: Waiting::default(),
+            unknown_topics: UnknownTopics::default(),
         }
     }
 
@@ -237,6 +241,13 @@ impl ClientService {
                 serve_confirmed(cx, waiting);
             }
             ApiRequest::Fetch(request) => waiting.readers.fetch(cx, requester, request),
+            ApiRequest::Metadata(request) => {
+                waiting.admins.note(cx, requester);
+                let response = cx.broker.metadata(now, cx.replica, origin, request);
+                let topic = &self.broker.identity.topic_name;
+                self.unknown_topics.report(now.instant, topic, &response);
+                responses.push(requester.answer(response.into()));
+            }
             request if waiting.forwards.wants(cx, requester, request) => {
                 waiting.forwards.take(cx, requester, request.take())
             }
@@ -419,10 +430,6 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
             waiting.admins.note(cx, requester);
             broker.api_versions(replica, requester, &one).into()
         }
-        ApiRequest::Metadata(one) => {
-            waiting.admins.note(cx, requester);
-            broker.metadata(now, replica, origin, &one).into()
-        }
         ApiRequest::FindCoordinator(one) => broker.find_coordinator(replica, origin, one).into(),
         ApiRequest::DescribeTopicPartitions(one) => {
             broker.describe_topic_partitions(now, replica, one).into()
@@ -459,6 +466,7 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         }
         ApiRequest::Produce(_)
         | ApiRequest::InitProducerId(_)
+        | ApiRequest::Metadata(_)
         | ApiRequest::SaslHandshake(_)
         | ApiRequest::SaslAuthenticate(_)
         | ApiRequest::Vote(_)

@@ -23,6 +23,7 @@ mod catch_up;
 mod cleanup;
 mod cleanup_mutant;
 mod clock_check;
+mod commit_ages;
 mod committed;
 mod conditions;
 mod derived;
@@ -142,6 +143,7 @@ pub struct Replica {
     space: space::Space,
     group_records_end: Offset,
     times: times::Times,
+    commit_ages: commit_ages::CommitAges,
     first_conditions: Option<ConditionSettings>,
     /// Records that a read just found to be damaged. They are reported to the Raft core at the end
     /// of the iteration.
@@ -201,6 +203,7 @@ impl Replica {
             space: space::Space::default(),
             group_records_end: Offset(0),
             times: times::Times::default(),
+            commit_ages: commit_ages::CommitAges::default(),
             first_conditions: options.first_conditions,
             unreadable: None,
             is_routine: false,
@@ -280,6 +283,7 @@ impl Replica {
             self.raft.history_deadline(),
             self.derived.replay.next_deadline(),
             self.derived.keys.next_deadline(),
+            self.commit_ages.deadline(),
             self.snapshots_deadline(),
             self.cleanup_deadline(),
             self.damage_deadline(),
@@ -486,6 +490,7 @@ impl Replica {
         self.respond_to_parked(now);
         self.follow_log(now);
         self.follow_keys(now);
+        self.tick_commit_ages(now.instant);
         self.tick_cleanup(now);
         match self.raft.gap() {
             Gap::Settled => self.maintain_snapshots(now),

@@ -35,7 +35,9 @@ enum Step {
 impl ReadAhead {
     /// Starts prefetching what follows `records`, if the fetch is large and no prefetch is active.
     pub(super) fn follow(&mut self, now: Instant, reader: &Reader, records: &Bytes) {
-        let is_wanted = reader.bytes_max >= LARGE_READ_BYTES && !records.is_empty();
+        let is_wanted = reader.bytes_max >= LARGE_READ_BYTES
+            && reader.needed_bytes >= reader.bytes_max
+            && !records.is_empty();
         if is_wanted && matches!(self.step, Step::Idle) {
             self.step = Step::Searching(records.clone());
             (self.bytes_max, self.until) = (reader.bytes_max, now.plus_ms(KEEP_MS));

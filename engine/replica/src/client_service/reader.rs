@@ -25,6 +25,8 @@ pub(super) struct Reader {
     /// The number of bytes still needed to reach `fetch.min.bytes`.
     pub lacking: usize,
     pub bytes_max: usize,
+    /// The size of the part of the log at `next` that a list needs.
+    pub needed_bytes: usize,
     /// The offset from which the consumer needs every tombstone, or negative if unspecified.
     pub tombstones_from: Offset,
     /// The request's key filter. If present, it always has a prefix.
@@ -46,6 +48,11 @@ pub(super) fn shows_control_records(requester: Requester, request: &FetchRequest
 impl Reader {
     pub(super) fn partition_mut(&mut self) -> &mut FetchPartitionResponse {
         &mut self.response.responses[self.at.0].partitions[self.at.1]
+    }
+
+    /// Returns the size limit of the next read.
+    pub(super) fn read_bytes(&self) -> usize {
+        self.bytes_max.min(self.needed_bytes)
     }
 
     pub(super) fn misses_tombstones(&self, replica: &Replica) -> bool {

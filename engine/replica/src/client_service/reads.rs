@@ -193,13 +193,14 @@ impl Readers {
                 .unwrap_or(0)
                 .min(bytes_max),
             bytes_max,
+            needed_bytes: usize::MAX,
             tombstones_from: asked.tombstones_from,
             filter: None,
             hides_control: shows_control_records(requester, request),
             is_repair: asked.is_repair && requester.lane == Lane::Controllers,
             deadline: cx.now.instant.plus_ms(wait_ms),
         };
-        filters::attach(&mut reader, &asked.key_filter);
+        filters::attach(cx, &mut reader, &asked.key_filter);
         self.read(cx, reader);
     }
 
@@ -264,7 +265,7 @@ impl Readers {
         let is_kept = reader.next >= cx.replica.earliest_offset();
         let ahead = self.ahead.take(cx.now.instant, reader).filter(|_| is_kept);
         let end = reader.end(cx.replica);
-        ahead.unwrap_or_else(|| cx.replica.read_below(reader.next, reader.bytes_max, end))
+        ahead.unwrap_or_else(|| cx.replica.read_below(reader.next, reader.read_bytes(), end))
     }
 
     #[inline(always)]

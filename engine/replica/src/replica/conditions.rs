@@ -250,7 +250,7 @@ fn check_keys(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondit
     let (base, mut changes) = (index.end(), &keys.changes[..]);
     for &(record, condition) in &keys.conditions {
         let (earlier, rest) = changes.split_at(changes.partition_point(|one| one.record < record));
-        index.apply(base, earlier);
+        index.apply(base, keys, earlier);
         changes = rest;
         let (key, expected) = match condition {
             Condition::Offset(offset) => (changes[0].key, Some(offset)),
@@ -267,6 +267,6 @@ fn check_keys(keys: &BatchKeys, index: &mut KeyIndex) -> Result<(), FailedCondit
             ));
         }
     }
-    index.apply(base, changes);
+    index.apply(base, keys, changes);
     Ok(())
 }

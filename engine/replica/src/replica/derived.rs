@@ -7,8 +7,9 @@
 
 mod control_runs;
 mod key_index;
+mod key_summary;
 mod keys;
-mod needed_ranges;
+mod log_parts;
 mod policies;
 mod replay;
 mod voter_details;
@@ -16,6 +17,7 @@ mod voter_details;
 use crate::now::Now;
 pub(super) use key_index::KeyIndex;
 use keys::Keys;
+pub(super) use log_parts::NeededSlice;
 use policies::Policies;
 use quorate_format::BatchHeader;
 use quorate_raft::Offset;

@@ -1,6 +1,6 @@
 //! Feeds the key index from the snapshot and the log, and looks up keys.
 
-use super::derived::{KeyIndex, STEP_BYTES};
+use super::derived::{KeyIndex, NeededSlice, STEP_BYTES};
 use super::{PendingRead, Replica};
 use crate::now::Now;
 use crate::work::Work;
@@ -61,15 +61,19 @@ impl Replica {
         Some(KeyState { offset, end })
     }
 
-    /// Returns the offset at or after `from` where a key listing should continue. Only keyless
-    /// records and values overwritten by committed records are skipped.
-    pub(crate) fn skip_replaced(&self, from: Offset) -> Offset {
-        match (&self.derived.keys.index, self.raft.high_watermark()) {
-            (Some(index), Some(committed)) if from >= self.earliest_offset() => {
-                index.skip_replaced(from, committed)
-            }
-            _ => from,
-        }
+    /// Returns the next slice at or after `from` that a list of `prefix` has to read, if the key
+    /// index can tell. It skips only other keys, keyless records, and values that committed records
+    /// have overwritten.
+    pub(crate) fn next_listed_slice(
+        &self,
+        from: Offset,
+        prefix: &[u8],
+        bytes_max: usize,
+    ) -> Option<NeededSlice> {
+        let index = self.derived.keys.index.as_ref()?;
+        let may_skip =
+            from >= self.earliest_offset() && index.may_skip(self.raft.high_watermark()?);
+        may_skip.then(|| index.next_slice(from, prefix, bytes_max))
     }
 
     /// Returns key index statistics, or `None` if key conditions are disabled.

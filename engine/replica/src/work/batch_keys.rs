@@ -8,6 +8,9 @@ use std::hash::{BuildHasher, RandomState};
 /// loop.
 pub(crate) const ENTRIES_MAX: usize = 262_144;
 
+/// The number of leading bytes of a key by which a list can skip parts of the log.
+const STEM_BYTES_MAX: usize = 512;
+
 /// A 128-bit hash of a key. Among a billion keys, the chance of a collision is below 10^-20.
 pub(crate) type KeyHash = (u64, u64);
 
@@ -37,6 +40,9 @@ pub(crate) struct KeyChange {
     /// The record's offset relative to the start of its batch.
     pub record: u32,
     pub has_value: bool,
+    /// The place of the key's stem in [`BatchKeys::stems`].
+    stem_start: usize,
+    stem_length: u16,
 }
 
 /// The key changes and conditions of one batch, both in record order.
@@ -47,11 +53,37 @@ pub(crate) struct BatchKeys {
     pub conditions: Vec<(u32, Condition<KeyHash>)>,
     /// The relative offset of the first record with a header that looks like a misspelt condition.
     pub misspelt: Option<u32>,
+    /// The leading bytes of each key. A whole key ends with an added zero, so that it does not
+    /// stand for all longer keys.
+    stems: Vec<u8>,
+    /// The average size of a record, with its share of the batch header.
+    pub record_bytes: u64,
 }
 
 impl BatchKeys {
     pub(crate) fn len(&self) -> usize {
         self.changes.len() + self.conditions.len()
+    }
+
+    pub(crate) fn stem_of(&self, change: &KeyChange) -> &[u8] {
+        &self.stems[change.stem_start..][..change.stem_length.into()]
+    }
+
+    pub(crate) fn push(&mut self, hasher: KeyHasher, key: &[u8], record: u32, has_value: bool) {
+        let stem_start = self.stems.len();
+        if let Some(leading) = key.get(..STEM_BYTES_MAX) {
+            self.stems.extend_from_slice(leading);
+        } else {
+            self.stems.extend_from_slice(key);
+            self.stems.push(0);
+        }
+        self.changes.push(KeyChange {
+            key: hasher.hash(key),
+            record,
+            has_value,
+            stem_start,
+            stem_length: (self.stems.len() - stem_start) as u16,
+        });
     }
 
     /// Replaces the contents with the keys and conditions in the decompressed records `plain`.
@@ -68,14 +100,15 @@ impl BatchKeys {
         self.changes.clear();
         self.conditions.clear();
         self.misspelt = None;
+        self.stems.clear();
+        let count = u64::from(header.count.unsigned_abs().max(1));
+        self.record_bytes = (header.size as u64).div_ceil(count);
         for found in keyed_records(header, plain) {
             let found = found?;
             let record = (found.offset.0 - header.base_offset.0) as u32;
-            self.changes.extend(found.key.map(|key| KeyChange {
-                key: hasher.hash(key),
-                record,
-                has_value: found.has_value,
-            }));
+            if let Some(key) = found.key {
+                self.push(hasher, key, record, found.has_value);
+            }
             let Some(limit) = limit else { continue };
             let invalid = |fault| BatchError::Record {
                 index: record.cast_signed(),

@@ -165,6 +165,9 @@ message! {
         wanted_end: Offset [12 +] [default Offset(i64::MAX)];
         /// Whether values before `wanted_end` may be skipped if a committed record supersedes them.
         skips_replaced: bool [12 +];
+        /// The offset of a record whose age the consumer wants, or -1. The leader reports a lower
+        /// bound of the time since its commit in `caught_up_ms_ago`.
+        age_of: Offset [12 +] [tag 0] [default Offset(-1)] [ignorable];
     }
 
     /// A topic whose partitions are removed from the fetch session.
@@ -233,7 +236,7 @@ message! {
         /// The leader's log end offset if the request set `wants_lag`, otherwise -1.
         leader_end: Offset [12 +] [tag 10000] [default Offset(-1)] [ignorable];
         /// The milliseconds since the observer was last caught up, or -1 for never. Sent with
-        /// `leader_end`.
+        /// `leader_end`. For a consumer, the age that its key filter has asked for, or -1.
         caught_up_ms_ago: i64 [12 +] [tag 10001] [default -1] [ignorable];
         /// The offset at which a pipelined or key-filtered Fetch continues, or -1 if not reported.
         next_offset: Offset [12 +] [tag 10002] [default Offset(-1)] [ignorable] [varies 1];

@@ -17,12 +17,15 @@ use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
 use crate::work::prefix_filter::{Filtered, INLINE_BYTES_MAX, filter, is_quick};
 use bytes::Bytes;
 use quorate_format::Decompressor;
-use quorate_raft::Instant;
+use quorate_raft::{Instant, Offset};
 use quorate_wire::fetch::{FetchPartition, KeyFilter, PREFIX_BYTES_MAX};
 use std::collections::VecDeque;
 
 /// Maximum bytes of log scanned in one step, unless a single batch is larger.
 const SLICE_BYTES: usize = 1 << 20;
+
+/// The smallest slice that a list reads, because the size of a needed part is only an estimate.
+const SLICE_BYTES_MIN: usize = 16 << 10;
 
 /// Maximum number of log slices being read from disk or filtered at the same time.
 const SLICES_MAX: usize = 4;
@@ -69,7 +72,11 @@ pub(super) fn is_invalid(partition: &FetchPartition) -> bool {
 }
 
 /// Configures a new reader with its request's key filter, if there is one.
-pub(super) fn attach(reader: &mut Reader, asked: &KeyFilter) {
+pub(super) fn attach(cx: &mut Context, reader: &mut Reader, asked: &KeyFilter) {
+    if asked.age_of >= Offset(0) {
+        let age_ms = cx.replica.commit_age_ms(cx.now.instant, asked.age_of);
+        reader.partition_mut().caught_up_ms_ago = age_ms.cast_signed();
+    }
     let Some(prefix) = &asked.prefix else { return };
     reader.filter = Some(Box::new(KeyFilter {
         // Copy the prefix, so that a waiting reader does not keep the receive buffer alive.
@@ -81,21 +88,23 @@ pub(super) fn attach(reader: &mut Reader, asked: &KeyFilter) {
     reader.lacking = 0;
 }
 
-/// Skips overwritten values that the reader does not need. Returns whether the Fetch should now
+/// Skips the parts of the log that a list does not need. Returns whether the Fetch should now
 /// complete without records.
 pub(super) fn skip_and_is_done(cx: &Context, reader: &mut Reader) -> bool {
     let Some(filter) = &reader.filter else {
         return false;
     };
     let wanted_end = filter.wanted_end;
+    reader.needed_bytes = usize::MAX;
     if filter.skips_replaced
+        && let Some(prefix) = &filter.prefix
         && let Some(end) = reader.end(cx.replica)
-    {
-        let next = cx
+        && let Some(slice) = cx
             .replica
-            .skip_replaced(reader.next)
-            .min(end)
-            .min(wanted_end);
+            .next_listed_slice(reader.next, prefix, reader.bytes_max)
+    {
+        reader.needed_bytes = slice.bytes.max(SLICE_BYTES_MIN);
+        let next = slice.start.min(end).min(wanted_end);
         if next > reader.next {
             reader.advance(next);
         }

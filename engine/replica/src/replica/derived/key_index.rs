@@ -7,8 +7,8 @@
 //! log covers the most recent changes. It rolls them back after a truncation, or when a batch fails
 //! its conditions.
 
-use super::needed_ranges::NeededRanges;
-use crate::work::batch_keys::{KeyChange, KeyHash};
+use super::log_parts::{FIXED_BYTES, LogParts, NeededSlice};
+use crate::work::batch_keys::{BatchKeys, KeyChange, KeyHash};
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use quorate_raft::Offset;
@@ -43,9 +43,9 @@ pub(crate) struct KeyIndex {
     /// The undo log, which holds the changes from offset `undo_from` on in order.
     undo: VecDeque<Undo>,
     undo_from: Offset,
-    /// The offset ranges with live values or tombstones. It covers only changes that have left the
-    /// undo log, so it never needs a rollback.
-    needed: NeededRanges,
+    /// The parts of the log with live values or tombstones. A value counts there until the change
+    /// that overwrites it has left the undo log.
+    parts: LogParts,
 }
 
 impl KeyIndex {
@@ -58,7 +58,7 @@ impl KeyIndex {
             tombstones_end: start,
             undo: VecDeque::new(),
             undo_from: start,
-            needed: NeededRanges::new(),
+            parts: LogParts::new(FIXED_BYTES),
         }
     }
 
@@ -75,8 +75,12 @@ impl KeyIndex {
         self.count
     }
 
-    /// Returns the memory allocated for the hash tables, in bytes.
+    /// Returns the memory allocated for the hash tables and the summaries, in bytes.
     pub(crate) fn bytes(&self) -> usize {
+        self.table_bytes() + self.parts.memory()
+    }
+
+    fn table_bytes(&self) -> usize {
         self.shards.iter().map(HashTable::allocation_size).sum()
     }
 
@@ -85,26 +89,31 @@ impl KeyIndex {
         found.map(|(_, offset)| *offset)
     }
 
-    /// Returns the offset at or after `from` where a key listing should continue, skipping values
-    /// that were overwritten below `committed`.
-    pub(crate) fn skip_replaced(&self, from: Offset, committed: Offset) -> Offset {
-        // After a large batch, `needed` may have changes that are not committed.
-        if self.undo_from > committed {
-            return from;
-        }
-        let counted_end = self.undo.front().map_or(self.end, |undo| undo.offset);
-        let next = self.needed.first_from(from).unwrap_or(counted_end);
-        next.min(counted_end).max(from)
+    /// Returns whether a list may use [`Self::next_slice`]. After a large batch, values may have
+    /// been discounted for changes that are not committed.
+    pub(crate) fn may_skip(&self, committed: Offset) -> bool {
+        self.undo_from <= committed
     }
 
-    /// Applies key changes from the batch whose base offset is `base`.
-    pub(crate) fn apply(&mut self, base: Offset, changes: &[KeyChange]) {
-        for &KeyChange {
-            key,
-            record,
-            has_value,
-        } in changes
-        {
+    /// Returns the next slice at or after `from` that a list of `prefix` has to read.
+    pub(crate) fn next_slice(&self, from: Offset, prefix: &[u8], bytes_max: usize) -> NeededSlice {
+        let unindexed = NeededSlice {
+            start: self.end.max(from),
+            bytes: bytes_max,
+        };
+        let found = self.parts.next_slice(from, prefix, bytes_max);
+        found.unwrap_or(unindexed)
+    }
+
+    /// Applies some `changes` of `batch`, whose base offset is `base`.
+    pub(crate) fn apply(&mut self, base: Offset, batch: &BatchKeys, changes: &[KeyChange]) {
+        for change in changes {
+            let KeyChange {
+                key,
+                record,
+                has_value,
+                ..
+            } = *change;
             let offset = Offset(base.0 + i64::from(record));
             // A snapshot may have had the first part of this batch as a batch of its own.
             if offset < self.end {
@@ -116,6 +125,8 @@ impl KeyIndex {
                 offset,
                 before,
             });
+            let stem = batch.stem_of(change);
+            self.parts.push(offset, stem, has_value, batch.record_bytes);
             self.end = Offset(offset.0 + 1);
             if !has_value {
                 self.tombstones_end = self.end;
@@ -136,8 +147,11 @@ impl KeyIndex {
     pub(crate) fn forget_undo(&mut self, committed: Offset) {
         while let Some(undo) = self.undo.pop_front_if(|undo| undo.offset < committed) {
             self.undo_from = Offset(undo.offset.0 + 1);
-            self.needed.add(undo.offset, undo.before);
+            if let Some(replaced) = undo.before {
+                self.parts.discount(replaced, true);
+            }
         }
+        self.parts.limit_memory();
     }
 
     /// Rolls back the records from `end` on. Returns `false` if the undo log does not reach that
@@ -145,8 +159,10 @@ impl KeyIndex {
     #[must_use]
     pub(crate) fn truncate(&mut self, end: Offset) -> bool {
         while let Some(undo) = self.undo.pop_back_if(|undo| undo.offset >= end) {
-            self.set(undo.key, undo.before);
+            let undone = self.set(undo.key, undo.before);
+            self.parts.discount(undo.offset, undone.is_some());
         }
+        self.parts.truncate(end);
         self.end = self.end.min(end);
         self.tombstones_end = self.tombstones_end.min(end);
         self.undo_from <= end
@@ -180,73 +196,4 @@ fn shard_of(key: KeyHash) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::work::batch_keys::KeyHasher;
-
-    fn write(index: &mut KeyIndex, key: KeyHash, has_value: bool) {
-        index.apply(
-            index.end(),
-            &[KeyChange {
-                key,
-                record: 0,
-                has_value,
-            }],
-        );
-        index.advance(index.end());
-    }
-
-    #[test]
-    fn key_takes_at_most_64_bytes_while_keys_come_and_go() {
-        let (mut index, hasher) = (KeyIndex::new(Offset(0)), KeyHasher::default());
-        for step in 0..500_000_i32 {
-            if step < 300_000 {
-                write(&mut index, hasher.hash(&step.to_be_bytes()), true);
-            }
-            write(
-                &mut index,
-                hasher.hash(&(step - 200_000).to_be_bytes()),
-                false,
-            );
-            if step % 1000 == 0 {
-                let spare = if index.count() < 30_000 {
-                    SHARDS * SHARD_BYTES_MIN
-                } else {
-                    0
-                };
-                assert!(index.bytes() <= 64 * index.count() + spare, "at {step}");
-            }
-        }
-        assert_eq!(index.count(), 0);
-        assert!(!index.truncate(Offset(5)), "that is too far back");
-    }
-
-    #[test]
-    fn only_committed_records_let_a_list_skip_a_value() {
-        let mut index = KeyIndex::new(Offset(0));
-        (0..4).for_each(|_| write(&mut index, (1, 1), true));
-        assert_eq!(index.skip_replaced(Offset(0), Offset(0)), Offset(0));
-        index.forget_undo(Offset(2));
-        assert_eq!(index.skip_replaced(Offset(0), Offset(2)), Offset(1));
-        assert_eq!(index.skip_replaced(Offset(2), Offset(4)), Offset(2));
-        (0..UNDO_MAX).for_each(|_| write(&mut index, (1, 1), true));
-        assert_eq!(index.skip_replaced(Offset(0), Offset(2)), Offset(0));
-        assert_eq!(index.skip_replaced(Offset(0), Offset(4)), Offset(3));
-    }
-
-    #[test]
-    fn truncation_brings_replaced_and_deleted_keys_back() {
-        let (mut index, keys) = (KeyIndex::new(Offset(0)), [(1, 1), (2, 2), (3, 3)]);
-        for (key, has_value) in [(0, true), (1, true), (0, true), (1, false), (2, true)] {
-            write(&mut index, keys[key], has_value);
-        }
-        let offsets = |index: &KeyIndex| keys.map(|key| index.get(key).map(|offset| offset.0));
-        assert_eq!(offsets(&index), [Some(2), None, Some(4)]);
-        index.forget_undo(Offset(2));
-        assert!(index.truncate(Offset(2)));
-        assert_eq!(
-            (offsets(&index), index.count()),
-            ([Some(0), Some(1), None], 2)
-        );
-    }
-}
+mod tests;

@@ -155,7 +155,7 @@ impl Keys {
                 tracing::error!(%error, %offset, "the keys of a malformed batch are not indexed");
                 BatchKeys::default()
             });
-            index.apply(header.base_offset, &keys.changes);
+            index.apply(header.base_offset, &keys, &keys.changes);
             index.advance(header.end_offset());
         }
     }
@@ -193,7 +193,7 @@ impl Keys {
             if self.scratch.read(self.hasher, header, plain, None).is_err() {
                 return false;
             }
-            index.apply(header.base_offset, &self.scratch.changes);
+            index.apply(header.base_offset, &self.scratch, &self.scratch.changes);
         }
         index.advance(header.end_offset());
         true

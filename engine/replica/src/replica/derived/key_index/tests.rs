@@ -1,0 +1,218 @@
+//! Tests the key index and the slices that it gives to lists, against a plain log.
+
+use super::*;
+use crate::work::batch_keys::KeyHasher;
+use fastrand::Rng;
+use std::collections::BTreeMap;
+
+const RECORD_BYTES: usize = 1024;
+
+/// An index together with the records that it has seen.
+struct IndexedLog {
+    index: KeyIndex,
+    hasher: KeyHasher,
+    /// The key of each record, and whether the record has a value.
+    records: Vec<(Vec<u8>, bool)>,
+}
+
+impl IndexedLog {
+    fn new() -> Self {
+        Self {
+            index: KeyIndex::new(Offset(0)),
+            hasher: KeyHasher::default(),
+            records: Vec::new(),
+        }
+    }
+
+    fn write(&mut self, key: impl AsRef<[u8]>, has_value: bool) {
+        let mut batch = BatchKeys::default();
+        batch.record_bytes = RECORD_BYTES as u64;
+        batch.push(self.hasher, key.as_ref(), 0, has_value);
+        self.index.apply(self.index.end(), &batch, &batch.changes);
+        self.index.advance(self.index.end());
+        self.records.push((key.as_ref().to_vec(), has_value));
+    }
+
+    fn commit(&mut self) {
+        self.index.forget_undo(self.index.end());
+    }
+
+    fn truncate(&mut self, end: usize) {
+        assert!(self.index.truncate(Offset(end as i64)));
+        self.records.truncate(end);
+    }
+
+    /// Returns the offsets that a list of `prefix` reads, in slices of at most `records_max`.
+    fn offsets_read(&self, prefix: &[u8], records_max: usize) -> Vec<usize> {
+        let mut offsets = Vec::new();
+        let mut next = 0;
+        while next < self.records.len() {
+            let from = Offset(next as i64);
+            let slice = self
+                .index
+                .next_slice(from, prefix, records_max * RECORD_BYTES);
+            let start = slice.start.0 as usize;
+            next = start + (slice.bytes / RECORD_BYTES).clamp(1, records_max);
+            offsets.extend(start..next.min(self.records.len()));
+        }
+        offsets
+    }
+
+    /// Returns the live keys with `prefix` for a reader of only these offsets.
+    fn replay(
+        &self,
+        prefix: &[u8],
+        offsets: impl IntoIterator<Item = usize>,
+    ) -> BTreeMap<&[u8], usize> {
+        let mut live = BTreeMap::new();
+        for offset in offsets {
+            let (key, has_value) = &self.records[offset];
+            if key.starts_with(prefix) && *has_value {
+                live.insert(&key[..], offset);
+            } else if key.starts_with(prefix) {
+                live.remove(&key[..]);
+            }
+        }
+        live
+    }
+}
+
+/// Returns a key from families that overlap, and that include empty, binary and very long keys.
+fn random_key(random: &mut Rng) -> Vec<u8> {
+    let mut key = vec![b'a'; [0, 0, 1, 9, 9, 130, 510][random.usize(..7)]];
+    for _ in 0..random.usize(..5) {
+        let byte = [0, b'/', b'a', 0xff][random.usize(..4)];
+        key.extend([byte].repeat(if byte == b'/' { 20 } else { 1 }));
+    }
+    key
+}
+
+#[test]
+fn lists_equal_a_plain_map_through_truncations_within_the_memory_budget() {
+    for seed in 0..6 {
+        let mut random = Rng::with_seed(seed);
+        let mut log = IndexedLog::new();
+        let fixed_bytes = [FIXED_BYTES, 20_000, 2_000][seed as usize % 3];
+        log.index.parts = LogParts::new(fixed_bytes);
+        for _ in 0..80 {
+            let committed = log.records.len();
+            let value_percent = random.choice([5, 50, 100]).unwrap();
+            for _ in 0..random.usize(1..500) {
+                log.write(random_key(&mut random), random.u8(..100) < value_percent);
+            }
+            log.index.forget_undo(Offset(committed as i64));
+            if random.bool() {
+                log.truncate(random.usize(committed..log.records.len()));
+            }
+            log.commit();
+            assert!(log.index.parts.memory() <= fixed_bytes + 16 * log.index.count());
+            for _ in 0..4 {
+                let mut prefix = random_key(&mut random);
+                prefix.truncate(prefix.len().saturating_sub(random.usize(..3)));
+                let listed = log.replay(&prefix, log.offsets_read(&prefix, random.usize(20..300)));
+                assert_eq!(
+                    listed,
+                    log.replay(&prefix, 0..log.records.len()),
+                    "seed {seed}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn list_reads_one_part_per_match_among_random_keys_with_a_long_common_prefix() {
+    let mut random = Rng::with_seed(1);
+    let mut log = IndexedLog::new();
+    log.index.parts = LogParts::new(20_000);
+    let common = "/registry".repeat(10);
+    let prefix = format!("{common}/{:032x}/", random.u128(..));
+    for number in 0..50_000 {
+        if number % 5_000 == 0 {
+            log.write(format!("{prefix}{number}"), true);
+        }
+        log.write(format!("{common}/{:032x}/0", random.u128(..)), true);
+    }
+    log.commit();
+    let offsets = log.offsets_read(prefix.as_bytes(), 1024);
+    assert!(offsets.len() <= 10 * 128, "{} records", offsets.len());
+    assert_eq!(log.replay(prefix.as_bytes(), offsets).len(), 10);
+}
+
+#[test]
+fn coarsened_summaries_still_separate_a_rare_prefix_from_deleted_keys() {
+    let mut random = Rng::with_seed(1);
+    let mut log = IndexedLog::new();
+    log.index.parts = LogParts::new(50_000);
+    log.write("app/config/color", true);
+    for _ in 0..30_000 {
+        let key = format!("app/jobs/{:016x}", random.u64(..));
+        log.write(&key, true);
+        log.write(&key, false);
+        log.commit();
+    }
+    assert!(log.index.parts.memory() <= 50_016);
+    let offsets = log.offsets_read(b"app/config/", 1024);
+    assert!(
+        (1..3_000).contains(&offsets.len()),
+        "{} records",
+        offsets.len()
+    );
+}
+
+#[test]
+fn hash_tables_take_at_most_64_bytes_per_key_while_keys_come_and_go() {
+    let mut log = IndexedLog::new();
+    for step in 0..500_000_i32 {
+        if step < 300_000 {
+            log.write(step.to_be_bytes(), true);
+        }
+        log.write((step - 200_000).to_be_bytes(), false);
+        if step % 1000 == 0 {
+            let count = log.index.count();
+            let spare = if count < 30_000 {
+                SHARDS * SHARD_BYTES_MIN
+            } else {
+                0
+            };
+            assert!(log.index.table_bytes() <= 64 * count + spare, "at {step}");
+        }
+    }
+    assert_eq!(log.index.count(), 0);
+    assert!(!log.index.truncate(Offset(5)), "that is too far back");
+}
+
+#[test]
+fn only_committed_records_let_a_list_skip_a_value() {
+    let mut log = IndexedLog::new();
+    let first_read = |log: &IndexedLog| log.index.next_slice(Offset(0), b"", 1).start;
+    (0..200).for_each(|_| log.write("key", true));
+    log.index.forget_undo(Offset(128));
+    assert_eq!(first_read(&log), Offset(0));
+    log.index.forget_undo(Offset(129));
+    assert_eq!(first_read(&log), Offset(128));
+    (0..UNDO_MAX).for_each(|_| log.write("key", true));
+    assert!(!log.index.may_skip(Offset(199)));
+    assert!(log.index.may_skip(Offset(200)));
+}
+
+#[test]
+fn truncation_brings_replaced_and_deleted_keys_back() {
+    let mut log = IndexedLog::new();
+    for (key, has_value) in [
+        ("a", true),
+        ("b", true),
+        ("a", true),
+        ("b", false),
+        ("c", true),
+    ] {
+        log.write(key, has_value);
+    }
+    let keys = [b"a", b"b", b"c"].map(|key| log.hasher.hash(key));
+    let offsets = |index: &KeyIndex| keys.map(|key| index.get(key).map(|offset| offset.0));
+    assert_eq!(offsets(&log.index), [Some(2), None, Some(4)]);
+    log.index.forget_undo(Offset(2));
+    log.truncate(2);
+    assert_eq!(offsets(&log.index), [Some(0), Some(1), None]);
+    assert_eq!(log.index.count(), 2);
+}

@@ -1,0 +1,263 @@
+//! A small, lossy set of keys that tells whether any of them may begin with a prefix.
+//!
+//! The summary keeps a *stem* of each key: the bytes that distinguish the key from its neighbours
+//! in sorted order, and a few more. A stem stands for every key that begins with it, so a shorter
+//! stem can cause a false match, but never a false miss. The stems are front-coded: each stores the
+//! length that it shares with the previous one, and only its remaining bytes. A long common prefix
+//! therefore costs its length once, and random keys behind it remain distinct.
+
+/// The numbers of bytes that a stem may keep beyond its distinguishing byte, in order of
+/// preference.
+const EXTRA_BYTES: [usize; 5] = [64, 16, 7, 3, 1];
+
+/// The bit that marks the first byte of a two-byte length.
+const LONG_LENGTH: u8 = 0x80;
+
+#[derive(Default)]
+pub(super) struct KeySummary {
+    /// The sorted stems, none of which is a prefix of another.
+    encoded: Box<[u8]>,
+    /// The length of the prefix that all stems share.
+    common_length: usize,
+}
+
+impl KeySummary {
+    /// Summarizes `keys` with the longest stems that fit in about `target_bytes`.
+    pub(super) fn new<'a>(keys: impl Iterator<Item = &'a [u8]>, target_bytes: usize) -> Self {
+        let (keys, common_length) = sort(keys);
+        let mut stems: Vec<Stem> = Vec::with_capacity(keys.len());
+        for (_, key) in keys {
+            let mut shared = 0;
+            if let Some(last) = stems.last_mut() {
+                shared = shared_length(last.key, key);
+                if shared == last.key.len() {
+                    continue;
+                }
+                last.ambiguous = last.ambiguous.max(shared);
+            }
+            stems.push(Stem {
+                key,
+                shared,
+                ambiguous: shared.max(common_length),
+            });
+        }
+        let mean = stems.iter().map(|stem| stem.ambiguous).sum::<usize>() / stems.len().max(1);
+        let mut extra = 0;
+        let mut size = 0;
+        for candidate in EXTRA_BYTES {
+            extra = candidate;
+            let suffixes = stems.iter().map(|stem| stem.suffix(extra, mean));
+            size = suffixes.map(|suffix| 2 + suffix.len()).sum();
+            if size <= common_length + target_bytes {
+                break;
+            }
+        }
+        let mut encoded = Vec::with_capacity(size);
+        for stem in &stems {
+            let suffix = stem.suffix(extra, mean);
+            write_length(&mut encoded, stem.shared);
+            write_length(&mut encoded, suffix.len());
+            encoded.extend_from_slice(suffix);
+        }
+        Self {
+            encoded: encoded.into(),
+            common_length,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.encoded.len()
+    }
+
+    /// Returns the size without the common prefix, which [`Self::halved`] keeps.
+    pub(super) fn reducible_bytes(&self) -> usize {
+        self.encoded.len() - self.common_length
+    }
+
+    /// Returns whether a key may begin with `prefix`, and adds the examined stems to `steps`.
+    pub(super) fn may_match(&self, prefix: &[u8], steps: &mut usize) -> bool {
+        // The previous stem sorts before the prefix, and shares this many bytes with it.
+        let mut matched = 0;
+        for (shared, suffix) in self.entries() {
+            *steps += 1;
+            if shared > matched {
+                continue;
+            }
+            if shared < matched {
+                return false;
+            }
+            let more = shared_length(suffix, &prefix[matched..]);
+            matched += more;
+            if more == suffix.len() || matched == prefix.len() {
+                return true;
+            }
+            if suffix[more] > prefix[matched] || matched < self.common_length {
+                return false;
+            }
+        }
+        false
+    }
+
+    /// Returns a summary of the keys of both.
+    pub(super) fn union(&self, other: &Self) -> Self {
+        let mut stems = KeyBuffer::default();
+        self.decode_into(&mut stems);
+        other.decode_into(&mut stems);
+        Self::new(stems.iter(), self.bytes() + other.bytes())
+    }
+
+    /// Returns a coarser summary of the same keys, with at most half the size or half the stems.
+    pub(super) fn halved(&self) -> Self {
+        let target_bytes = self.reducible_bytes() / 2;
+        let mut buffer = KeyBuffer::default();
+        self.decode_into(&mut buffer);
+        let shortened = Self::new(buffer.iter(), target_bytes);
+        if shortened.reducible_bytes() <= target_bytes {
+            return shortened;
+        }
+        let stems: Vec<_> = buffer.iter().collect();
+        let mut fewer = Vec::with_capacity(stems.len() / 2);
+        generalize(&stems, stems.len().div_ceil(2), &mut fewer);
+        Self::new(fewer.into_iter(), target_bytes)
+    }
+
+    /// Returns each stem as its length in common with the previous one, and its remaining bytes.
+    fn entries(&self) -> impl Iterator<Item = (usize, &[u8])> {
+        let mut rest = &self.encoded[..];
+        std::iter::from_fn(move || {
+            let shared = read_length(&mut rest)?;
+            let length = read_length(&mut rest)?;
+            Some((shared, rest.split_off(..length)?))
+        })
+    }
+
+    fn decode_into(&self, stems: &mut KeyBuffer) {
+        let mut stem = Vec::new();
+        for (shared, suffix) in self.entries() {
+            stem.truncate(shared);
+            stem.extend_from_slice(suffix);
+            stems.push(&stem);
+        }
+    }
+}
+
+/// A list of keys in one reusable allocation.
+#[derive(Default)]
+pub(super) struct KeyBuffer {
+    bytes: Vec<u8>,
+    lengths: Vec<usize>,
+}
+
+impl KeyBuffer {
+    pub(super) fn push(&mut self, key: &[u8]) {
+        self.bytes.extend_from_slice(key);
+        self.lengths.push(key.len());
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.lengths.len()
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.bytes.clear();
+        self.lengths.clear();
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        let mut end = 0;
+        self.lengths.iter().map(move |length| {
+            end += length;
+            &self.bytes[end - length..end]
+        })
+    }
+}
+
+/// A key that is about to be encoded.
+struct Stem<'a> {
+    key: &'a [u8],
+    /// The length that the key shares with the previous one.
+    shared: usize,
+    /// The greatest length that the key shares with either neighbour.
+    ambiguous: usize,
+}
+
+impl Stem<'_> {
+    /// Returns the bytes to store. A key that differs from the others much earlier than the `mean`
+    /// belongs to a rare family of keys, and is worth more bytes.
+    fn suffix(&self, extra: usize, mean: usize) -> &[u8] {
+        let is_outlier = 4 * self.ambiguous < mean.saturating_sub(1);
+        let extra = if is_outlier { 8 * extra } else { extra };
+        &self.key[self.shared..self.key.len().min(self.ambiguous + 1 + extra)]
+    }
+}
+
+/// Sorts `keys`, and returns the length of their common prefix. Each key is paired with the next
+/// eight bytes after that prefix, which decide most comparisons.
+fn sort<'a>(keys: impl Iterator<Item = &'a [u8]>) -> (Vec<(u64, &'a [u8])>, usize) {
+    let mut keys: Vec<_> = keys.map(|key| (0, key)).collect();
+    let mut common = keys.first().map_or(&[][..], |(_, key)| key);
+    for (_, key) in &keys {
+        common = &common[..shared_length(common, key)];
+    }
+    for (head, key) in &mut keys {
+        let bytes = key[common.len()..].iter().zip((0..8).rev());
+        *head = bytes.fold(0, |head, (byte, at)| head | u64::from(*byte) << (8 * at));
+    }
+    keys.sort_unstable_by_key(|(head, _)| *head);
+    for equal_heads in keys.chunk_by_mut(|left, right| left.0 == right.0) {
+        equal_heads.sort_unstable();
+    }
+    (keys, common.len())
+}
+
+/// Covers the sorted `stems` with at most `count_max` shorter ones. Each branch of their trie gets
+/// the same allowance, so large families of keys lose their details before small ones do.
+fn generalize<'a>(stems: &[&'a [u8]], count_max: usize, out: &mut Vec<&'a [u8]>) {
+    if stems.len() <= count_max {
+        return out.extend_from_slice(stems);
+    }
+    let depth = shared_length(stems[0], stems[stems.len() - 1]);
+    let branches = stems.chunk_by(|left, right| left[depth] == right[depth]);
+    let mut sizes: Vec<_> = branches.clone().map(<[_]>::len).collect();
+    if sizes.len() > count_max {
+        return out.push(&stems[0][..depth]);
+    }
+    sizes.sort_unstable();
+    let mut unassigned = count_max;
+    let mut allowance = 1;
+    for (index, &size) in sizes.iter().enumerate() {
+        allowance = unassigned / (sizes.len() - index);
+        if size > allowance {
+            break;
+        }
+        unassigned -= size;
+    }
+    for branch in branches {
+        generalize(branch, allowance, out);
+    }
+}
+
+/// Returns the length of the longest common prefix.
+fn shared_length(left: &[u8], right: &[u8]) -> usize {
+    let words = left.as_chunks::<8>().0.iter().zip(right.as_chunks::<8>().0);
+    let start = 8 * words.take_while(|(left, right)| left == right).count();
+    let bytes = left[start..].iter().zip(&right[start..]);
+    start + bytes.take_while(|(left, right)| left == right).count()
+}
+
+fn write_length(out: &mut Vec<u8>, length: usize) {
+    let [high, low] = i16::try_from(length).expect("a short key").to_be_bytes();
+    if length >= usize::from(LONG_LENGTH) {
+        out.push(high | LONG_LENGTH);
+    }
+    out.push(low);
+}
+
+fn read_length(input: &mut &[u8]) -> Option<usize> {
+    let first = *input.split_off_first()?;
+    if first < LONG_LENGTH {
+        return Some(first.into());
+    }
+    let low = *input.split_off_first()?;
+    Some(u16::from_be_bytes([first - LONG_LENGTH, low]).into())
+}
