@@ -16,7 +16,12 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
     let client = quorate_client::connect(nodes).await?;
 
     let name = format!("process-{}", std::process::id());
-    let lock = client.lock("controller", &name, TTL).await?;
+    let lock = loop {
+        match client.lock("controller", &name, TTL).await {
+            Err(error) if error.is_retriable() => eprintln!("still waiting: {error}"),
+            result => break result?,
+        }
+    };
     println!("elected with token {}", lock.token());
     // The work pauses while the lock is in doubt, and ends if another process has taken it.
     while lock.regained().await {

@@ -11,6 +11,7 @@ use crate::discovery::{Discovery, Settings};
 use crate::error::{Address, ClientError};
 use crate::fetcher::Fetcher;
 use crate::lease::Lender;
+use crate::lock::Locks;
 use crate::lookup::Lookups;
 use crate::options::ClientOptions;
 use crate::outcomes::{FetchResult, OffsetSpec};
@@ -32,11 +33,13 @@ use std::sync::Arc;
 /// An async client that sends requests to the quorum's current leader. [`connect`] creates one.
 ///
 /// Cloning is cheap, and clones share their connections. Methods that take `&self` can be called
-/// concurrently. They use at most one connection for all writes, one for all reads, and one for
-/// each watch or stream that is waiting. A connection is closed after 20 s without use.
+/// concurrently. They use at most one connection for all writes, one for the reads of locks, one
+/// for all other reads, and one for each watch, stream or lock that is waiting. A connection is
+/// closed after 20 s without use.
 pub struct Client {
     connector: Arc<Connector>,
     pipelines: Arc<Pipelines>,
+    locks: Arc<Locks>,
     lender: Lender,
     fetcher: Fetcher,
     /// The producers of [`Self::produce_many`].
@@ -45,7 +48,11 @@ pub struct Client {
 
 impl Clone for Client {
     fn clone(&self) -> Self {
-        Self::sharing(Arc::clone(&self.connector), Arc::clone(&self.pipelines))
+        Self::sharing(
+            Arc::clone(&self.connector),
+            Arc::clone(&self.pipelines),
+            Arc::clone(&self.locks),
+        )
     }
 }
 
@@ -94,8 +101,12 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the topic and the timeouts.
-    pub fn options(self, options: ClientOptions) -> Self {
+    /// Sets the topic and the timeouts. An earlier [`Self::deadline`] stays in effect if `options`
+    /// has the default deadline.
+    pub fn options(self, mut options: ClientOptions) -> Self {
+        if options.deadline == ClientOptions::default().deadline {
+            options.deadline = self.options.deadline;
+        }
         Self { options, ..self }
     }
 
@@ -149,10 +160,11 @@ macro_rules! at_leader {
 pub(crate) mod access;
 mod backup;
 mod buffered;
+pub(crate) mod follow;
 mod groups;
 mod keys;
 mod list;
-pub(crate) mod lock;
+mod locks;
 mod log_settings;
 mod produce;
 pub(crate) mod reassignment;
@@ -221,13 +233,15 @@ impl Client {
     fn new(discovery: Discovery) -> Self {
         let connector = Arc::new(Connector::new(discovery));
         let pipelines = Arc::new(Pipelines::new(&connector));
-        Self::sharing(connector, pipelines)
+        let locks = Arc::new(Locks::new(&connector, &pipelines));
+        Self::sharing(connector, pipelines, locks)
     }
 
-    fn sharing(connector: Arc<Connector>, pipelines: Arc<Pipelines>) -> Self {
+    fn sharing(connector: Arc<Connector>, pipelines: Arc<Pipelines>, locks: Arc<Locks>) -> Self {
         Self {
             connector,
             pipelines,
+            locks,
             lender: Lender::default(),
             fetcher: Fetcher::default(),
             producers: Vec::new(),
@@ -238,6 +252,13 @@ impl Client {
     #[must_use]
     pub fn topic(&self) -> &str {
         self.connector.discovery.topic()
+    }
+
+    /// Returns when the client last followed the quorum into a restored or recovered log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restored_at(&self) -> Option<tokio::time::Instant> {
+        self.connector.discovery.restored_at()
     }
 
     /// Returns the leader's address as of connecting or the last call that takes `&mut self`.
@@ -324,5 +345,23 @@ impl Client {
             *self = Self::new(self.connector.discovery.for_controllers(controllers));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn options_keep_an_earlier_deadline_unless_they_set_one() {
+        let deadline = |options| {
+            let builder = ClientBuilder::new("a:1").deadline(Duration::MAX);
+            builder.options(options).options.deadline
+        };
+        let mut options = ClientOptions::default();
+        assert_eq!(deadline(options.clone()), Duration::MAX);
+        options.deadline = Duration::ZERO;
+        assert_eq!(deadline(options), Duration::ZERO);
     }
 }

@@ -90,6 +90,21 @@ impl Cursor {
         Poll::Ready(self.fill(outcome.map(|(fetched, _)| fetched).map_err(KeyError::from)))
     }
 
+    /// Waits for the next changes of the keys with the cursor's prefix.
+    pub(crate) fn poll_changes(
+        &mut self,
+        cx: &mut Context,
+        connector: &Arc<Connector>,
+    ) -> Poll<Result<Vec<Change>, KeyError>> {
+        loop {
+            ready!(self.poll_fill(cx, connector))?;
+            let changes = self.decode_changes()?;
+            if !changes.is_empty() {
+                return Poll::Ready(Ok(changes));
+            }
+        }
+    }
+
     /// Takes the result of the Fetch [`Self::next`].
     pub(crate) fn fill(&mut self, result: Result<Fetched, KeyError>) -> Result<(), KeyError> {
         let follows_keys = self.next.tombstones_from.is_some();
@@ -97,6 +112,7 @@ impl Cursor {
             result,
             filtered_end,
             history,
+            ..
         } = match result {
             Err(KeyError::Failed(error)) if follows_keys && is_out_of_range(&error) => {
                 return Err(KeyError::ListAgain(self.position()));

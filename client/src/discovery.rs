@@ -232,8 +232,8 @@ impl Discovery {
             )?;
             view.nodes = reported.nodes;
             if history != 0 && history != view.log.history {
- route.restored_at = Some(Instant::now());
-}
+                route.restored_at = Some(Instant::now());
+            }
         }
         Ok(())
     }
@@ -300,11 +300,11 @@ impl Discovery {
                     topic = name;
                 }
                 // The address may be old.
-                    let found = leader::ask(&mut transport, kind, &topic, limit).await?;
-                    found.check(&leader)?;
-                    view.log.check_and_merge(&found.log, &leader, false)?;
-                    topic_id = found.topic_id;
- leaders_log = found.log;
+                let found = leader::ask(&mut transport, kind, &topic, limit).await?;
+                found.check(&leader)?;
+                view.log.check_and_merge(&found.log, &leader, false)?;
+                topic_id = found.topic_id;
+                leaders_log = found.log;
                 Ok(transport)
             };
             transport = {
@@ -315,7 +315,8 @@ impl Discovery {
             successor.topic.clone_from(&topic);
         }
         // Until its first commit, a new quorum cannot be told from any other.
-        let lacks_history = leaders_log.history != view.log.history && transport.serves(ApiKey::GetKey);
+        let lacks_history =
+            leaders_log.history != view.log.history && transport.serves(ApiKey::GetKey);
         if kind == ListenerKind::Client && (leaders_log.cluster.is_empty() || lacks_history) {
             return Err(leader::unidentified(&leader));
         }

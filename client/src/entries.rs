@@ -3,8 +3,11 @@
 use crate::key_error::KeyError;
 use crate::records::unix_ms;
 use bytes::Bytes;
-use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, Header, NewRecord};
+use quorate_format::{
+    BATCH_BYTES_MAX, BatchBuilder, BatchError, BatchHeader, Decompressor, Header, NewRecord,
+};
 use quorate_raft::Offset;
+use quorate_wire::get_key::GetKeyResponse;
 
 /// Maximum key length for reads and puts.
 const KEY_BYTES_MAX: usize = 32 << 10;
@@ -101,6 +104,19 @@ pub struct Lookup {
 }
 
 impl Lookup {
+    pub(crate) fn from_response(key: Bytes, found: GetKeyResponse) -> Result<Self, BatchError> {
+        let offset = found.offset;
+        let value = match found.value {
+            Some(batch) if found.is_batch => Some(value_at(&batch, offset)?),
+            // A copy, so that the caller does not keep the buffer of the connection.
+            value => value.as_deref().map(Bytes::copy_from_slice),
+        };
+        Ok(Self {
+            entry: value.map(|value| Entry { key, value, offset }),
+            end: found.end,
+        })
+    }
+
     /// Returns a condition that holds only if the key is still as it was read.
     #[must_use]
     pub fn unchanged(&self) -> Condition {
@@ -172,4 +188,18 @@ pub(crate) fn batch_of(writes: &[Write]) -> Result<BatchBuilder, KeyError> {
         _ if builder.size() > BATCH_BYTES_MAX => Err(TOO_LARGE),
         _ => Ok(builder),
     }
+}
+
+fn value_at(batch: &[u8], offset: Offset) -> Result<Bytes, BatchError> {
+    BatchHeader::parse_whole(batch)?;
+    for record in Decompressor::new().records(batch)? {
+        let record = record?;
+        if let Some(value) = record.value.filter(|_| record.offset == offset) {
+            return Ok(Bytes::copy_from_slice(value));
+        }
+    }
+    Err(BatchError::Field {
+        field: "offset of the key",
+        value: offset.0,
+    })
 }

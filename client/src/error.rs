@@ -118,6 +118,11 @@ pub enum ClientError {
     },
 }
 
+/// The cause of a [`ClientError::Connect`] to a node whose log will never be the client's.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}. Check the addresses, or start a new client")]
+pub(crate) struct OtherLog(pub(crate) String);
+
 /// Transient error codes, which are worth retrying because another node leads or soon will.
 const TRANSIENT: [ErrorCode; 9] = [
     ErrorCode::NOT_ENOUGH_REPLICAS,
@@ -137,12 +142,29 @@ impl ClientError {
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
-            // Retrying cannot fix a rejected certificate.
+            // Retrying cannot fix a rejected certificate, or a quorum that was replaced.
             Self::Connect { error, .. } => error.kind() != io::ErrorKind::InvalidData,
             Self::Disconnected { .. } | Self::Timeout { .. } | Self::NoLeader { .. } => true,
             Self::Server { error, .. } => TRANSIENT.contains(error),
             _ => false,
         }
+    }
+
+    /// Returns whether the node belongs to another quorum.
+    pub(crate) fn is_other_log(&self) -> bool {
+        matches!(self, Self::Connect { error, .. }
+            if error.get_ref().is_some_and(|cause| cause.is::<OtherLog>()))
+    }
+
+    /// Turns a failure to connect into one that is not retriable.
+    pub(crate) fn into_final(self) -> Self {
+        let Self::Connect { address, error } = self else {
+            return self;
+        };
+        let kind = io::ErrorKind::InvalidData;
+        let cause = error.into_inner();
+        let error = cause.map_or_else(|| kind.into(), |cause| io::Error::new(kind, cause));
+        Self::Connect { address, error }
     }
 
     /// Returns whether the leader has done nothing, and asks for the request again later.
@@ -180,7 +202,7 @@ impl ClientError {
         match self {
             Self::Server { message, .. } => message.is_some(),
             Self::Disconnected { error, .. } => error.kind() == io::ErrorKind::ConnectionRefused,
-            _ => false,
+            other => other.is_other_log(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::error::ClientError;
 use quorate_format::{BatchError, FailedCondition};
-use quorate_raft::Offset;
+use quorate_raft::{ErrorCode, Offset};
 use std::sync::Arc;
 
 /// An error from an append or a key-value call. Nothing was stored unless the error is
@@ -22,8 +22,9 @@ pub enum KeyError {
     /// The log no longer has all changes since this offset, so the caller must list the keys again.
     #[error(
         "the log does not have all changes from offset {0} on: tombstones have expired, \
-         cleanup.policy=delete has removed keys, the offset belongs to another log, or conditions \
-         were turned off. List the keys again, and watch from the end of that list"
+         cleanup.policy=delete has removed keys, the log was restored or recovered, the offset \
+         belongs to another log, or conditions were turned off. List the keys again, and watch \
+         from the end of that list"
     )]
     ListAgain(Offset),
     /// An argument is invalid.
@@ -51,6 +52,12 @@ impl KeyError {
             }
             _ => false,
         }
+    }
+
+    /// Returns whether a quota or a setting of the log has refused the call.
+    pub(crate) fn is_policy_violation(&self) -> bool {
+        let code = Some(ErrorCode::POLICY_VIOLATION);
+        matches!(self, Self::Failed(error) if error.error_code() == code)
     }
 }
 

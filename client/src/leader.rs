@@ -1,7 +1,7 @@
 //! Asks one node for the leader, using Metadata on client listeners and DescribeCluster (KIP-919)
 //! on controller listeners. The response also lists the nodes to try after a failover.
 
-use crate::error::{Address, ClientError};
+use crate::error::{Address, ClientError, OtherLog};
 use crate::transport::Transport;
 use quorate_raft::{Epoch, ErrorCode, NodeId};
 use quorate_wire::describe_cluster::{
@@ -10,6 +10,7 @@ use quorate_wire::describe_cluster::{
 use quorate_wire::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{ApiKey, ListenerKind, Uuid};
+use std::io;
 use std::time::Duration;
 
 /// One node's view of the cluster.
@@ -53,12 +54,23 @@ impl LogId {
         if is_named && found.is_restored && found.history != 0 {
             self.clone_from(found);
         }
-        let refuse = |text: String| ClientError::Connect {
-            address: address.clone(),
-            error: std::io::Error::other(text + ". Check the addresses, or start a new client"),
+        let refuse = |text: String| {
+            let cause = OtherLog(text);
+            // A restore may be in progress, which the client follows once it is complete.
+            let error = if found.is_restored || found.history == 0 {
+                io::Error::other(cause.to_string())
+            } else {
+                io::Error::other(cause)
+            };
+            let address = address.clone();
+            ClientError::Connect { address, error }
         };
-        let (own, its) = (&self.cluster, &found.cluster);
-        if own != its && !own.is_empty() && !its.is_empty() {
+        let own = &self.cluster;
+        let its = &found.cluster;
+        if its.is_empty() && !own.is_empty() {
+            return Err(unidentified(address));
+        }
+        if own != its && !own.is_empty() {
             return Err(refuse(format!("it belongs to cluster {its}, not {own}")));
         }
         if found.history != 0 && ![0, found.history].contains(&self.history) {
@@ -71,6 +83,14 @@ impl LogId {
             self.history = found.history;
         }
         Ok(())
+    }
+}
+
+/// Returns the error for a node of a new quorum that cannot prove yet which log it has.
+pub(crate) fn unidentified(address: &Address) -> ClientError {
+    ClientError::Connect {
+        address: address.clone(),
+        error: io::Error::other("the node does not know the id of its cluster or its log yet"),
     }
 }
 

@@ -11,7 +11,7 @@
 //!
 //! # Keys
 //!
-//! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::watch`] use the log as a
+//! [`Client::get`], [`Client::write`], [`Client::list`] and [`Client::follow`] use the log as a
 //! key-value store. [`Write::only_if`] provides compare-and-set and fencing, and [`Client::lock`]
 //! elects one owner. The quorum must have the setting `conditions=on`.
 //!
@@ -50,6 +50,7 @@ mod fetcher;
 mod key_error;
 mod leader;
 mod lease;
+mod lock;
 mod lookup;
 mod options;
 #[doc(hidden)]
@@ -61,6 +62,7 @@ mod producer;
 mod quorum_info;
 mod records;
 mod released;
+mod resumable;
 mod retry;
 mod run;
 mod search;
@@ -77,7 +79,7 @@ pub use appender::{Appender, Compression};
 pub use bytes::Bytes;
 #[doc(hidden)]
 pub use client::access::status_request;
-pub use client::lock::Lock;
+pub use client::follow::FollowedKeys;
 #[doc(hidden)]
 pub use client::reassignment::{ReassignmentWatch, listed};
 pub use client::records::{LogRecord, Records, Start};
@@ -86,6 +88,7 @@ pub use client::{Client, ClientBuilder, connect};
 pub use entries::{Change, Condition, Entry, Listing, Lookup, Write};
 pub use error::{Address, ClientError};
 pub use key_error::KeyError;
+pub use lock::{Lock, LockOwner, LockOwners};
 pub use options::ClientOptions;
 pub use outbound::{OutboundError, UnsupportedVersion};
 pub use outcomes::{FetchResult, OffsetSpec, ProduceAck};

@@ -1,10 +1,11 @@
-//! Multiplexes the concurrent calls of a client and its clones over two connections.
+//! Multiplexes the concurrent calls of a client and its clones over a few connections.
 //!
 //! A call enters a queue when it is first polled, and leaves it again if its future is dropped
 //! (`queue`). One background task serves the writes (`writes`), and another the reads (`reads`), so
-//! that a read never waits behind a commit. Each task owns its connection, its retries and the
-//! deadlines of its calls (`driver`). Each runtime has its own tasks, because another runtime may
-//! not be running.
+//! that a read never waits behind a commit. A third serves the reads of locks, which an overload of
+//! the others must not delay or shed. Each task owns its connection, its retries and the deadlines
+//! of its calls (`driver`). Each runtime has its own tasks, because another runtime may not be
+//! running.
 //!
 //! An appender queues a call for a group of records (`chunk`), and collects the results of all its
 //! calls in one place (`ledger`).
@@ -17,6 +18,7 @@ mod form;
 mod lane;
 mod ledger;
 mod queue;
+mod read_window;
 mod reads;
 mod window;
 mod writes;
@@ -27,19 +29,21 @@ pub(crate) use lane::Class;
 pub(crate) use ledger::Ledger;
 
 use crate::connector::Connector;
+use crate::entries::{Lookup, check_key};
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
 use crate::session::{FetchSpec, Fetched};
 use crate::task::{Task, lock};
 use bytes::Bytes;
 use queue::{Caller, Queue};
-use quorate_raft::Offset;
+use quorate_raft::{Epoch, Offset};
 use quorate_wire::ApiKey;
 use quorate_wire::get_key::GetKeyResponse;
 use reads::{Read, ReadResult, Reads};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use writes::Writes;
@@ -48,6 +52,13 @@ use writes::Writes;
 const ENCODED_BYTES_MAX: u32 = 16 << 20;
 
 pub(crate) type WriteQueue = Queue<Append, Offset>;
+
+/// The kinds of reads. Each has its own queue and connection.
+#[derive(Clone, Copy)]
+pub(crate) enum ReadClass {
+    Ordinary,
+    Lock,
+}
 
 pub(crate) struct Pipelines {
     connector: Arc<Connector>,
@@ -60,27 +71,27 @@ pub(crate) struct Pipelines {
 /// The queues and tasks of one runtime.
 struct Pipeline {
     writes: [Arc<WriteQueue>; Class::ALL.len()],
-    reads: Arc<Queue<Read, ReadResult>>,
-    tasks: [Task<()>; 2],
+    reads: [Arc<Queue<Read, ReadResult>>; 2],
+    tasks: Vec<Task<()>>,
 }
 
 impl Pipeline {
     fn start(connector: &Arc<Connector>) -> Self {
-        let (for_writes, for_reads) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-        let writes = Class::ALL.map(|_| Queue::new(&for_writes));
-        let reads = Queue::new(&for_reads);
-        let tasks = [
-            Task::spawn(driver::run(
+        let arrival = Arc::new(Notify::new());
+        let writes = Class::ALL.map(|_| Queue::new(&arrival));
+        let writer = driver::run(Arc::clone(connector), arrival, Writes::new(&writes));
+        let mut tasks = vec![Task::spawn(writer)];
+        let reads = std::array::from_fn(|_| {
+            let arrival = Arc::new(Notify::new());
+            let queue = Queue::new(&arrival);
+            let work = Reads::new(&queue, connector.options().deadline);
+            tasks.push(Task::spawn(driver::run(
                 Arc::clone(connector),
-                for_writes,
-                Writes::new(&writes),
-            )),
-            Task::spawn(driver::run(
-                Arc::clone(connector),
-                for_reads,
-                Reads::new(&reads),
-            )),
-        ];
+                arrival,
+                work,
+            )));
+            queue
+        });
         Self {
             writes,
             reads,
@@ -115,9 +126,43 @@ impl Pipelines {
         Ok(self.local(|pipeline| Arc::clone(&pipeline.writes[class as usize])))
     }
 
-    /// Reads a key, or only the offsets of the log.
-    pub(crate) async fn get(&self, key: Option<Bytes>) -> Result<GetKeyResponse, KeyError> {
-        match self.read(Read::Key(key)).await? {
+    /// Reads a key, and also returns the epoch of the leader that responded.
+    pub(crate) async fn lookup(
+        &self,
+        class: ReadClass,
+        key: &[u8],
+    ) -> Result<(Lookup, Epoch), KeyError> {
+        check_key(key)?;
+        let key = Bytes::copy_from_slice(key);
+        let found = self.get(class, Some(key.clone())).await?;
+        let epoch = found.leader_epoch;
+        Ok((Lookup::from_response(key, found)?, epoch))
+    }
+
+    /// Reads the offsets with which a list or a watch begins.
+    pub(crate) async fn log_offsets(&self) -> Result<GetKeyResponse, KeyError> {
+        self.get(ReadClass::Ordinary, None).await
+    }
+
+    /// Returns a lower bound of the age of a lock's record at `offset`, if the leader reports ages.
+    /// The question travels in a minimal Fetch for `key` at the committed offset `end`.
+    pub(crate) async fn age(
+        &self,
+        key: &Bytes,
+        offset: Offset,
+        end: Offset,
+    ) -> Result<Option<Duration>, KeyError> {
+        let mut spec = FetchSpec::new(end, 0, 1);
+        spec.filter.age_of = offset;
+        spec.filter.prefix = Some(key.clone());
+        match self.read(ReadClass::Lock, Read::Records(spec)).await? {
+            ReadResult::Records(fetched) => Ok(fetched.age),
+            _ => unreachable!("a result has the kind of its read"),
+        }
+    }
+
+    async fn get(&self, class: ReadClass, key: Option<Bytes>) -> Result<GetKeyResponse, KeyError> {
+        match self.read(class, Read::Key(key)).await? {
             ReadResult::Key(found) => Ok(found),
             _ => unreachable!("a result has the kind of its read"),
         }
@@ -125,22 +170,22 @@ impl Pipelines {
 
     /// Fetches records that are known to exist. Other reads wait behind the Fetch.
     pub(crate) async fn fetch(&self, spec: FetchSpec) -> Result<Fetched, KeyError> {
-        match self.read(Read::Records(spec)).await? {
+        match self.read(ReadClass::Ordinary, Read::Records(spec)).await? {
             ReadResult::Records(fetched) => Ok(fetched),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
 
     pub(crate) async fn offset(&self, spec: OffsetSpec) -> Result<Offset, KeyError> {
-        match self.read(Read::Offset(spec)).await? {
+        match self.read(ReadClass::Ordinary, Read::Offset(spec)).await? {
             ReadResult::Offset(offset) => Ok(offset),
             _ => unreachable!("a result has the kind of its read"),
         }
     }
 
-    async fn read(&self, read: Read) -> Result<ReadResult, KeyError> {
+    async fn read(&self, class: ReadClass, read: Read) -> Result<ReadResult, KeyError> {
         self.connector.require_client_listener(ApiKey::GetKey)?;
-        let queue = self.local(|pipeline| Arc::clone(&pipeline.reads));
+        let queue = self.local(|pipeline| Arc::clone(&pipeline.reads[class as usize]));
         queue.call(read, Instant::now())?.await
     }
 

@@ -57,6 +57,8 @@ pub(crate) struct Fetched {
     /// The offset up to which the server has filtered the records, or -1.
     pub(crate) filtered_end: Offset,
     pub(crate) history: i64,
+    /// The age of the record that the filter has asked about, if the leader reports it.
+    pub(crate) age: Option<Duration>,
 }
 
 /// A connection to the leader.
@@ -252,7 +254,9 @@ impl Session {
             high_watermark: partition.high_watermark,
             log_start: partition.log_start_offset,
         };
+        let age_ms = u64::try_from(partition.caught_up_ms_ago).ok();
         Ok(Fetched {
+            age: age_ms.map(Duration::from_millis),
             result,
             filtered_end: partition.next_offset,
             history: self.history,

@@ -2,12 +2,12 @@
 
 use super::Client;
 use crate::appender::Appender;
-use crate::entries::{Entry, Lookup, TOO_LARGE, Write, check_key};
+use crate::entries::{Lookup, TOO_LARGE, Write};
 use crate::key_error::KeyError;
-use crate::pipeline::{Append, Class};
+use crate::pipeline::{Append, Class, ReadClass};
 use bytes::Bytes;
-use quorate_format::{BATCH_BYTES_MAX, BatchError, BatchHeader, Decompressor};
-use quorate_raft::{Epoch, Offset};
+use quorate_format::BATCH_BYTES_MAX;
+use quorate_raft::Offset;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -93,38 +93,6 @@ impl Client {
     /// Fails if the quorum lacks `conditions=on`, or no leader responds before the deadline.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Lookup, KeyError> {
         let key = key.as_ref();
-        Ok(self.get_with_epoch(key).await?.0)
+        Ok(self.pipelines.lookup(ReadClass::Ordinary, key).await?.0)
     }
-
-    /// Reads a key, and also returns the epoch of the leader that responded.
-    pub(super) async fn get_with_epoch(&self, key: &[u8]) -> Result<(Lookup, Epoch), KeyError> {
-        check_key(key)?;
-        let key = Bytes::copy_from_slice(key);
-        let found = self.pipelines.get(Some(key.clone())).await?;
-        let offset = found.offset;
-        let value = match found.value {
-            Some(batch) if found.is_batch => Some(value_at(&batch, offset)?),
-            // A copy, so that the caller does not keep the buffer of the connection.
-            value => value.as_deref().map(Bytes::copy_from_slice),
-        };
-        let lookup = Lookup {
-            entry: value.map(|value| Entry { key, value, offset }),
-            end: found.end,
-        };
-        Ok((lookup, found.leader_epoch))
-    }
-}
-
-fn value_at(batch: &[u8], offset: Offset) -> Result<Bytes, BatchError> {
-    BatchHeader::parse_whole(batch)?;
-    for record in Decompressor::new().records(batch)? {
-        let record = record?;
-        if let Some(value) = record.value.filter(|_| record.offset == offset) {
-            return Ok(Bytes::copy_from_slice(value));
-        }
-    }
-    Err(BatchError::Field {
-        field: "offset of the key",
-        value: offset.0,
-    })
 }

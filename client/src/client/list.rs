@@ -34,7 +34,7 @@ impl Client {
     }
 
     async fn list_once(&self, prefix: &[u8]) -> Result<Listing, KeyError> {
-        let mut log = self.pipelines.get(None).await?;
+        let mut log = self.pipelines.log_offsets().await?;
         let mut cursor = Cursor::of_keys(prefix, log.earliest, log.tombstones_from);
         cursor.next.max_wait_ms = SCAN_MS;
         let mut entries = BTreeMap::new();
@@ -53,7 +53,7 @@ impl Client {
                 }
             }
             let (end, epoch) = (cursor.position().max(log.end), log.leader_epoch);
-            log = self.pipelines.get(None).await?;
+            log = self.pipelines.log_offsets().await?;
             // Another leader may have served another snapshot.
             if log.leader_epoch != epoch {
                 return Err(KeyError::ListAgain(end));

@@ -12,7 +12,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 /// The changes to the keys with a given prefix, created by [`Client::watch`]. A watch occupies a
 /// connection while it waits.
@@ -51,13 +51,7 @@ impl Watch {
     }
 
     fn poll_changes(&mut self, cx: &mut Context) -> Poll<Result<Vec<Change>, KeyError>> {
-        loop {
-            ready!(self.cursor.poll_fill(cx, &self.connector))?;
-            let changes = self.cursor.decode_changes()?;
-            if !changes.is_empty() {
-                return Poll::Ready(Ok(changes));
-            }
-        }
+        self.cursor.poll_changes(cx, &self.connector)
     }
 }
 
@@ -119,7 +113,7 @@ impl Client {
         prefix: impl AsRef<[u8]>,
         from: Option<Offset>,
     ) -> Result<Watch, KeyError> {
-        let end = self.pipelines.get(None).await?.end;
+        let end = self.pipelines.log_offsets().await?.end;
         Ok(Watch {
             connector: Arc::clone(&self.connector),
             cursor: Cursor::of_keys(prefix.as_ref(), from.unwrap_or(end), Offset(0)),

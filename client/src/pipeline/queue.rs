@@ -223,6 +223,21 @@ impl<R: Request<T>, T> Queue<R, T> {
         taken
     }
 
+    /// Removes up to `count` calls from the back.
+    pub(super) fn take_newest(&self, count: usize) -> Vec<Call<R, T>> {
+        let mut state = lock(&self.state);
+        let mut taken = Vec::new();
+        while taken.len() < count
+            && let Some(slot) = state.slots.pop_back()
+        {
+            match slot.call {
+                Some(call) => taken.push(call),
+                None => state.empty_slots -= 1,
+            }
+        }
+        taken
+    }
+
     /// Returns calls to their former places, unless they were cancelled meanwhile.
     pub(super) fn put_back(
         &self,

@@ -1,8 +1,14 @@
 //! Pipelines the reads that need no long poll. A read can be repeated, so a retry only puts it back
 //! into the queue.
+//!
+//! Reads are sent in order for as long as all of them succeed. Under overload, the oldest ones have
+//! too little time left, and would all expire in flight. So each response that arrives after its
+//! caller has given up lets some of the newest reads go first. The excess then expires in the
+//! queue, where it costs the link nothing.
 
 use super::driver::Workload;
 use super::queue::{Call, Queue, Request};
+use super::read_window::ReadWindow;
 use crate::error::ClientError;
 use crate::key_error::KeyError;
 use crate::outcomes::OffsetSpec;
@@ -14,10 +20,11 @@ use quorate_wire::ApiResponse;
 use quorate_wire::get_key::GetKeyResponse;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum number of requests in flight.
-const IN_FLIGHT_MAX: usize = 256;
+/// The number of newest reads that go first for each wasted response.
+const OVERTAKES_PER_WASTE: usize = 16;
 
 pub(crate) enum Read {
     /// Reads a key, or only the offsets of the log.
@@ -34,36 +41,61 @@ pub(crate) enum ReadResult {
 
 impl Request<ReadResult> for Read {}
 
+/// A request that waits for its response.
+struct SentRead {
+    /// The call, unless it has expired.
+    call: Option<Call<Read, ReadResult>>,
+    at: Instant,
+    /// The number of requests that were in flight with this one as the last.
+    depth: usize,
+}
+
 pub(super) struct Reads {
     queue: Arc<Queue<Read, ReadResult>>,
-    /// The calls that wait for a response. A call that has expired leaves `None`.
-    sent: VecDeque<Option<Call<Read, ReadResult>>>,
+    sent: VecDeque<SentRead>,
+    window: ReadWindow,
+    /// The number of reads that are still to be taken from the back of the queue.
+    overtakes: usize,
     resume_at: Option<Instant>,
     /// When a part of the next response last arrived. Its call's deadline counts from no earlier.
     arriving_at: Option<Instant>,
 }
 
 impl Reads {
-    pub(super) fn new(queue: &Arc<Queue<Read, ReadResult>>) -> Self {
+    pub(super) fn new(queue: &Arc<Queue<Read, ReadResult>>, deadline: Duration) -> Self {
         Self {
             queue: Arc::clone(queue),
             sent: VecDeque::new(),
             resume_at: None,
             arriving_at: None,
+            window: ReadWindow::new(deadline),
+            overtakes: 0,
         }
+    }
+
+    /// Takes as many calls as the window has space for.
+    fn take_calls(&mut self) -> Vec<Call<Read, ReadResult>> {
+        let mut free = self.sent.len()..self.window.limit;
+        if self.overtakes > 0 && self.queue.len() > free.len() {
+            let calls = self.queue.take_newest(free.len().min(self.overtakes));
+            self.overtakes -= calls.len();
+            return calls;
+        }
+        self.overtakes = 0;
+        self.queue.take_while(|_| free.next().is_some())
     }
 }
 
 impl Workload for Reads {
     fn oldest(&self) -> Option<Instant> {
-        let mut others = self
+        let others = self
             .sent
             .iter()
             .skip(self.arriving_at.is_some().into())
-            .flatten();
+            .flat_map(|sent| &sent.call);
         let began = [
             self.arriving_at,
-            others.next().map(|call| call.began),
+            others.map(|call| call.began).min(),
             self.queue.oldest(),
         ];
         began.into_iter().flatten().min()
@@ -80,8 +112,7 @@ impl Workload for Reads {
     fn send(&mut self, session: &mut Session, now: Instant) {
         self.resume_at.take_if(|at| *at <= now);
         while self.resume_at.is_none() {
-            let mut free = self.sent.len()..IN_FLIGHT_MAX;
-            let calls = self.queue.take_while(|_| free.next().is_some());
+            let calls = self.take_calls();
             if calls.is_empty() {
                 return;
             }
@@ -92,7 +123,11 @@ impl Workload for Reads {
                     Read::Offset(spec) => session.queue_list_offsets(*spec),
                 };
                 match queued {
-                    Ok(()) => self.sent.push_back(Some(call)),
+                    Ok(()) => self.sent.push_back(SentRead {
+                        call: Some(call),
+                        at: now,
+                        depth: self.sent.len() + 1,
+                    }),
                     Err(error) => call.finish(Err(error.into())),
                 }
             }
@@ -122,10 +157,14 @@ impl Workload for Reads {
         };
         self.arriving_at = None;
         session.note_verdict(verdict.as_ref().err());
-        let call = self
+        let SentRead { call, at, depth } = self
             .sent
             .pop_front()
             .expect("each response has its request");
+        self.window.on_response(depth, at.elapsed());
+        if call.as_ref().is_none_or(Call::is_cancelled) {
+            self.overtakes += OVERTAKES_PER_WASTE;
+        }
         if verdict.as_ref().is_err_and(ClientError::is_busy) {
             self.resume_at = Some(Instant::now() + BACKOFF_MIN);
             self.queue.put_back(call);
@@ -137,13 +176,15 @@ impl Workload for Reads {
 
     fn on_disconnect(&mut self) {
         self.arriving_at = None;
-        self.queue.put_back(self.sent.drain(..).flatten());
+        self.window.on_disconnect();
+        self.queue
+            .put_back(self.sent.drain(..).filter_map(|sent| sent.call));
     }
 
     fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
         self.arriving_at.take_if(|at| *at <= cutoff);
-        for place in self.sent.iter_mut().skip(self.arriving_at.is_some().into()) {
-            if let Some(call) = place.take_if(|call| call.began <= cutoff) {
+        for sent in self.sent.iter_mut().skip(self.arriving_at.is_some().into()) {
+            if let Some(call) = sent.call.take_if(|call| call.began <= cutoff) {
                 call.finish(Err(KeyError::Failed(Arc::clone(error))));
             }
         }

@@ -1,14 +1,18 @@
 //! Uses Porcupine to check that put, get, list, delete, compare-and-set and locks are linearizable
 //! on real nodes.
 
-use crate::common::keys::client_with;
+use crate::common::keys::{client_with, with_conditions};
 use crate::common::{
-    TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, run, s, voter, wait_for,
+    QUORATE, TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, run, s, voter, wait_for,
 };
 use crate::interop::toolchain::Toolchain;
-use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Write};
-use quorate_testbed::{Network, Voters};
+use crate::quorum::lock_program::{self, TTL as LOCK_TTL};
+use crate::quorum::older_releases::{FIFTH, release, switch, voters_running};
+use quorate_client::{Client, ClientOptions, Condition, Entry, KeyError, Lock, Write};
+use quorate_testbed::{Network, Process, Voters};
 use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write as _};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -23,7 +27,35 @@ const READERS: u64 = 2;
 
 /// The number of clients that contend for one lock.
 const CONTENDERS: u64 = 3;
-const LOCK_TTL: Duration = Duration::from_millis(300);
+
+/// A user of the lock, with the client of this release or of 0.5.0.
+enum Contender {
+    New(Client, Box<Option<Lock>>),
+    Old(Process),
+}
+
+impl Contender {
+    fn old(voters: &Voters) -> TestResult<Self> {
+        let mut command = Command::new(format!("{}-lock", release(FIFTH).display()));
+        command
+            .arg(voters.bootstrap())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        Ok(Self::Old(Process::spawn(&mut command)?))
+    }
+
+    async fn execute(&mut self, command: &str) -> i64 {
+        match self {
+            Self::New(client, held) => lock_program::execute(client, held, command).await,
+            Self::Old(process) => tokio::task::block_in_place(|| {
+                writeln!(process.stdin.as_mut().expect("piped"), "{command}").expect("a reader");
+                let mut lines = BufReader::new(process.stdout.as_mut().expect("piped")).lines();
+                let line = lines.next().expect("a result").expect("text");
+                line.parse().expect("a token")
+            }),
+        }
+    }
+}
 
 struct History {
     start: Instant,
@@ -45,6 +77,9 @@ impl History {
             sends_conditions,
         });
         let mut clients = JoinSet::new();
+        for _ in 0..2 {
+            clients.spawn(Arc::clone(&history).contend(Contender::old(voters)?));
+        }
         for number in 0..CLIENTS {
             let answer_timeout = Duration::from_millis(if number < READERS { 5000 } else { 500 });
             let client = client_with(
@@ -56,7 +91,8 @@ impl History {
             )
             .await?;
             if number >= CLIENTS - CONTENDERS {
-                clients.spawn(Arc::clone(&history).contend(client.clone()));
+                let contender = Contender::New(client.clone(), Box::default());
+                clients.spawn(Arc::clone(&history).contend(contender));
             }
             clients.spawn(Arc::clone(&history).work(client, number));
         }
@@ -101,36 +137,46 @@ impl History {
     }
 
     /// Takes and uses a lock, which the model sees as a register that holds the newest token.
-    async fn contend(self: Arc<Self>, client: Client) {
+    async fn contend(self: Arc<Self>, mut contender: Contender) {
         for round in (1..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
-            let began = self.now();
-            let lock = client.lock("job", "", LOCK_TTL).await.expect("a leader");
-            let token = lock.token().0;
-            let record = |result: &str, began: i64| {
-                let ended = self.now();
-                let call = json!({
-                    "key": "job", "result": result, "value": token, "began": began, "ended": ended
-                });
-                self.calls.lock().expect("no panic").push(call);
-            };
-            record("locked", began);
-            let fenced = [Write::put("job/work", "").only_if(lock.fence())];
+            self.record_token(&mut contender, "lock", "locked").await;
             // Some owners hold on for longer than the TTL, which needs heartbeats.
             for _ in 0..[1, 3, 25][round % 3] {
-                let began = self.now();
-                if lock.is_held() {
-                    record("owned", began);
-                }
-                match client.write(&fenced).await {
-                    Ok(_) => record("owned", began),
-                    Err(KeyError::ConditionFailed(_) | KeyError::Unknown(_)) => {}
-                    Err(error) => panic!("{error}"),
-                }
+                self.record_token(&mut contender, "check", "owned").await;
+                self.record_token(&mut contender, "write", "owned").await;
                 tokio::time::sleep(LOCK_TTL / 20).await;
             }
-            drop(lock);
-            tokio::time::sleep(LOCK_TTL / 5).await;
+            contender.execute("drop").await;
+            // An old client polls, so it rarely gets the lock unless the queue runs empty.
+            tokio::time::sleep(LOCK_TTL / 5 * [1, 1, 1, 25][round % 4]).await;
         }
+    }
+
+    async fn record_token(&self, contender: &mut Contender, command: &str, result: &str) {
+        let began = self.now();
+        let token = contender.execute(command).await;
+        if token >= 0 {
+            let call = json!({
+                "key": "job", "result": result, "value": token, "began": began, "ended": self.now(),
+                "is_old": matches!(contender, Contender::Old(_))
+            });
+            self.calls.lock().expect("no panic").push(call);
+        }
+    }
+
+    /// Waits until the lock has passed between an old and a new client three more times.
+    fn wait_for_mixed_handovers(&self) {
+        let count = || {
+            let calls = self.calls.lock().expect("no panic");
+            let claims = calls.iter().filter(|call| call["result"] == "locked");
+            let mut kinds: Vec<_> = claims.map(|call| &call["is_old"]).collect();
+            kinds.dedup();
+            kinds.len()
+        };
+        let wanted = count().max(1) + 3;
+        wait_for("handovers between releases", || {
+            (count() >= wanted).then_some(())
+        });
     }
 
     /// Writes `value`, or deletes the key if `value` is 0. Returns the entry for the history.
@@ -264,6 +310,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
             && history.count("locked") > 10)
             .then_some(())
     });
+    history.wait_for_mixed_handovers();
     assert_eq!(history.verdict(clients).await, "Ok");
     voters.wait_for_log(2, &["made a snapshot"]);
     Ok(())
@@ -275,5 +322,18 @@ async fn history_with_ignored_conditions_is_illegal() -> TestResult {
     let (history, clients) = History::begin(&voter, false).await?;
     history.wait_for_writes();
     assert_eq!(history.verdict(clients).await, "Illegal");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_is_linearizable_on_nodes_of_0_5_0_and_through_their_upgrade() -> TestResult {
+    let mut voters = with_conditions(voters_running(release(FIFTH)).start()?);
+    let (history, clients) = History::begin(&voters, true).await?;
+    history.wait_for_mixed_handovers();
+    for id in 1..=3 {
+        switch(&mut voters, id, QUORATE.as_ref())?;
+        history.wait_for_writes();
+    }
+    assert_eq!(history.verdict(clients).await, "Ok");
     Ok(())
 }

@@ -106,6 +106,11 @@ impl Program {
         matches!(self.child.try_wait(), Ok(None))
     }
 
+    /// Returns the lines that the program has printed so far.
+    pub fn lines(&self) -> Vec<String> {
+        self.lines.lock().expect("no panic").clone()
+    }
+
     /// Returns the number of lines that the program has printed.
     pub fn line_count(&self) -> usize {
         self.lines.lock().expect("no panic").len()

@@ -8,9 +8,13 @@ mod configuration;
 mod controller;
 #[path = "../../../../client/examples/counter.rs"]
 mod counter;
+#[path = "../../../../client/examples/election.rs"]
+mod election;
 
 use crate::common::keys::{client_of, set_policy, with_conditions};
-use crate::common::{Deadline, TestResult, WAIT_LIMIT, fixed_voter, read_all, run, voter};
+use crate::common::{
+    Deadline, TestResult, WAIT_LIMIT, fixed_voter, read_all, run, voter, voters, wait_for,
+};
 use crate::interop::program::Program;
 use crate::interop::toolchain::{Toolchain, with};
 use quorate_client::{Client, KeyError, Write};
@@ -148,12 +152,11 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
     let mut heartbeats = client.watch("controller/heartbeat", None).await?;
     tokio::time::timeout(WAIT_LIMIT, heartbeats.next()).await??;
     for record in read_all(&voter.bootstrap()) {
-        // A heartbeat of the Rust client's lock holds the TTL instead of the owner's name.
-        if record
-            .value
-            .as_ref()
-            .is_some_and(|value| value.starts_with(b"2000 "))
-        {
+        // The heartbeats and the queue of the Rust client's lock do not hold the owner's name.
+        let begins = |bytes: &Option<Vec<u8>>, start: &[u8]| {
+            bytes.as_ref().is_some_and(|bytes| bytes.starts_with(start))
+        };
+        if begins(&record.value, b"2000 ") || begins(&record.key, b"controller/.waiters") {
             continue;
         }
         let is_of_second = record.value.as_deref() == Some(&lock.value[..]);
@@ -163,9 +166,9 @@ async fn check_controller(program: impl Fn() -> Command) -> TestResult {
 }
 
 /// Checks two instances of a cache program. `following` must see each change. `lagging` is
-/// suspended until a tombstone has expired, and must then list the keys again.
+/// suspended until a tombstone has expired, and must then print `relisted` with the keys.
 #[tokio::main(flavor = "current_thread")]
-async fn check_cache(following: Command, lagging: Command) -> TestResult {
+async fn check_cache(following: Command, lagging: Command, relisted: &str) -> TestResult {
     let expect = |cache: &mut Program, line: &str| {
         cache.wait_until(line, |lines| lines.last().is_some_and(|last| last == line));
     };
@@ -202,7 +205,7 @@ async fn check_cache(following: Command, lagging: Command) -> TestResult {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     cache.signal(Signal::CONT);
-    expect(&mut cache, "listed config/c=3");
+    expect(&mut cache, &format!("{relisted} config/c=3"));
     Ok(())
 }
 
@@ -262,13 +265,76 @@ fn python_controller_is_fenced_after_a_pause() -> TestResult {
 #[test]
 fn rust_cache_follows_changes_and_lists_again() -> TestResult {
     let program = rust(cache::main);
-    check_cache(program(), program())
+    check_cache(program(), program(), "changed")
 }
 
 #[test]
 fn python_cache_follows_changes_and_lists_again() -> TestResult {
     let program = python("cache.py");
-    check_cache(program(), program())
+    check_cache(program(), program(), "listed")
+}
+
+/// Waits until exactly one of `copies` leads, with a token above `token`. Updates `token`, and
+/// removes that copy.
+fn take_leader(copies: &mut Vec<Program>, token: &mut i64) -> Program {
+    let current_token = |copy: &Program| -> Option<i64> {
+        let role = copy
+            .lines()
+            .into_iter()
+            .rfind(|line| !line.contains("changes"))?;
+        role.strip_prefix("leading with token ")?.parse().ok()
+    };
+    let (index, next) = wait_for("exactly one new leader", || {
+        let numbered = copies.iter().enumerate();
+        let mut leaders = numbered.filter_map(|(index, copy)| Some((index, current_token(copy)?)));
+        leaders
+            .next()
+            .filter(|(_, next)| *next > *token && leaders.next().is_none())
+    });
+    *token = next;
+    copies.remove(index)
+}
+
+#[test]
+fn three_copies_regain_one_leader_after_a_kill_a_pause_ctrl_c_and_an_outage() -> TestResult {
+    let program = rust(election::main);
+    let mut voters = voters(3).start()?;
+    let mut copies = Vec::from([(); 3].map(|()| start(program(), &voters)));
+    let mut token = 0;
+
+    take_leader(&mut copies, &mut token).stop();
+    copies.push(start(program(), &voters));
+
+    let paused = take_leader(&mut copies, &mut token);
+    paused.signal(Signal::STOP);
+    let interrupted = take_leader(&mut copies, &mut token);
+    paused.signal(Signal::CONT);
+    copies.push(paused);
+
+    interrupted.signal(Signal::INT);
+    interrupted.finish();
+    copies.push(start(program(), &voters));
+
+    let mut leader = take_leader(&mut copies, &mut token);
+    for id in 1..=3 {
+        voters.kill(id)?;
+    }
+    let stands_by = |lines: &[String]| lines.last().is_some_and(|line| line == "standing by");
+    leader.wait_until("the leader steps down", stands_by);
+    copies.push(leader);
+    voters.start_all()?;
+
+    let leader = take_leader(&mut copies, &mut token);
+    run(
+        voters.client(&["put", "config/color", "blue"]),
+        "",
+        WAIT_LIMIT,
+    )
+    .expect_success();
+    for mut copy in copies.into_iter().chain([leader]) {
+        assert!(copy.wait_for_line("1 changes").contains("blue"));
+    }
+    Ok(())
 }
 
 /// Runs in lockstep with `paused_reader.py`.

@@ -1,8 +1,9 @@
 //! Tests the lock of the Rust client. `interop/linearizable.rs` checks it under faults.
 
-use crate::common::keys::{client_of, failure_of, offset_of};
-use crate::common::{TestResult, WAIT_LIMIT, s, voter};
-use quorate_client::Write;
+use crate::common::keys::{client_of, failure_of, offset_of, with_conditions};
+use crate::common::{Deadline, TestResult, WAIT_LIMIT, s, voter};
+use crate::quorum::older_releases::{FIFTH, release, voters_running};
+use quorate_client::{Client, Write};
 use std::time::Duration;
 use tokio::runtime::Builder;
 use tokio::time::{sleep, timeout};
@@ -79,5 +80,131 @@ async fn live_owner_keeps_its_lock_when_the_quorum_hangs_for_longer_than_the_ttl
     sleep(s(4)).await;
     voter.resume(1)?;
     assert!(lock.regained().await && !contender.is_finished());
+    Ok(())
+}
+
+/// Waits until the queue of the lock `job` has `count` waiters.
+pub async fn wait_for_waiters(client: &Client, count: usize) -> TestResult {
+    let mut waiters = client.follow("job/.waiters/");
+    waiters.next().await?;
+    while waiters.entries().len() != count {
+        timeout(WAIT_LIMIT, waiters.next()).await??;
+    }
+    Ok(())
+}
+
+/// Writes the keys that an owner and two waiters with a TTL of one second leave when they die.
+async fn leave_dead_owner_and_waiters(client: &Client) -> TestResult {
+    let keys = [
+        Write::put("job/lock", "dead"),
+        Write::put("job/heartbeat", "1000 a"),
+        Write::put("job/.waiters", "b c"),
+        Write::put("job/.waiters/b", "1000 b"),
+        Write::put("job/.waiters/c", "1000 c"),
+    ];
+    client.write(&keys).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn waiters_get_the_lock_in_order_and_leave_no_key() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let other = client_of(&voter).await?;
+    let first = client.lock("job", "first", s(600)).await?;
+    let mut waiters = Vec::new();
+    // One of the clients has more waiters than it may have watches.
+    for number in 1..=80 {
+        let own = if number % 10 == 0 { &client } else { &other }.clone();
+        waiters.push(tokio::spawn(async move {
+            own.lock("job", number.to_string(), s(600)).await
+        }));
+        wait_for_waiters(&client, number).await?;
+    }
+    waiters.remove(1).abort();
+    assert!(client.try_lock("job", "", s(600)).await?.is_none());
+    first.release().await?;
+    assert!(client.try_lock("job", "", s(600)).await?.is_none());
+    for waiter in waiters {
+        timeout(WAIT_LIMIT, waiter).await???.release().await?;
+    }
+    assert_eq!(client.list("job/").await?.entries, []);
+    Ok(())
+}
+
+#[tokio::test]
+async fn new_client_takes_an_expired_lock_at_once_and_removes_dead_waiters() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let began = tokio::time::Instant::now();
+    leave_dead_owner_and_waiters(&client).await?;
+    let mut owners = client.follow_lock_owner("job");
+    while timeout(WAIT_LIMIT, owners.next()).await??.is_some() {}
+    assert!(began.elapsed() >= Duration::from_millis(990));
+
+    let newcomer = client_of(&voter).await?;
+    let lock = newcomer
+        .try_lock("job", "new", s(600))
+        .await?
+        .expect("a free lock");
+    assert_eq!(client.list("job/").await?.entries.len(), 2);
+    let owner = timeout(WAIT_LIMIT, owners.next())
+        .await??
+        .expect("an owner");
+    assert_eq!((&owner.name[..], owner.token), (&b"new"[..], lock.token()));
+    assert_eq!(client.lock_owner("job").await?, Some(owner));
+    lock.release().await?;
+    assert_eq!(timeout(WAIT_LIMIT, owners.next()).await??, None);
+    Ok(())
+}
+
+#[tokio::test]
+async fn call_that_is_cancelled_every_millisecond_gets_the_lock_also_on_0_5_0() -> TestResult {
+    for builder in [voter(), voters_running(release(FIFTH))] {
+        let voters = with_conditions(builder.start()?);
+        let client = client_of(&voters).await?;
+        leave_dead_owner_and_waiters(&client).await?;
+        let deadline = Deadline::after(WAIT_LIMIT);
+        let lock = loop {
+            deadline.check("the lock is acquired");
+            let call = client.lock("job", "restless", s(600));
+            if let Ok(lock) = timeout(Duration::from_millis(1), call).await {
+                break lock?;
+            }
+        };
+        assert_eq!(offset_of(&client, "job/lock").await?, Some(lock.token()));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn call_does_not_wait_behind_a_cancelled_call_or_dropped_lock_of_its_client() -> TestResult {
+    let voter = voter().start()?;
+    let client = client_of(&voter).await?;
+    let first = client.lock("job", "first", s(600)).await?;
+    tokio::select! {
+        _ = client.lock("job", "cancelled", s(600)) => panic!("the lock is held"),
+        queued = wait_for_waiters(&client, 1) => queued?,
+    }
+    drop(first);
+    assert!(client.try_lock("job", "next", s(600)).await?.is_some());
+    Ok(())
+}
+
+#[test]
+fn processes_that_exit_while_they_wait_do_not_keep_a_free_lock_from_each_other() -> TestResult {
+    let voter = voter().start()?;
+    let runtime = || Builder::new_current_thread().enable_all().build();
+    runtime()?.block_on(async { leave_dead_owner_and_waiters(&client_of(&voter).await?).await })?;
+    let impatient_job = async || -> TestResult<bool> {
+        let client = client_of(&voter).await?;
+        let result = timeout(Duration::from_millis(400), client.lock("job", "", s(2))).await;
+        Ok(result.ok().transpose()?.is_some())
+    };
+    let deadline = Deadline::after(WAIT_LIMIT);
+    // The end of its runtime stops a job as abruptly as an exit.
+    while !runtime()?.block_on(impatient_job())? {
+        deadline.check("a job gets the lock");
+    }
     Ok(())
 }

@@ -1,0 +1,91 @@
+//! A fair distributed lock with heartbeats and fencing tokens, built on conditional writes.
+//!
+//! The key `NAME/lock` holds the owner's name, and its offset is the fencing token. The owner keeps
+//! rewriting `NAME/heartbeat`, whose value is its time to live (TTL) in milliseconds and the id of
+//! its claim. A contender takes over once both keys are older than that TTL (`expiry`), on the
+//! condition that they are still unchanged.
+//!
+//! A heartbeat is committed only after the owner has sent it. So the owner may rely on the lock for
+//! almost one TTL from the moment at which it sent its last acknowledged heartbeat (`held`). This
+//! needs clocks that run at similar rates, but no synchronized ones. Fenced writes need no clock.
+//!
+//! Mutual exclusion rests on those two keys alone. The queue of waiters (`keys`, `contender`) only
+//! decides who tries next, so clients of releases without a queue are excluded too.
+
+mod attempt;
+mod contender;
+mod expiry;
+mod held;
+mod keys;
+mod owner;
+mod registry;
+mod wakeup;
+
+pub use held::Lock;
+pub use owner::{LockOwner, LockOwners};
+
+use crate::connector::Connector;
+use crate::key_error::KeyError;
+use crate::pipeline::Pipelines;
+use attempt::{CancelledAttempts, PendingCall};
+use contender::LockRequest;
+use keys::{LockKeys, TTL_RANGE};
+use registry::Registry;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const INVALID_TTL: KeyError =
+    KeyError::Invalid("the TTL of a lock must be between 100 ms and one day");
+
+const TOO_SLOW: KeyError =
+    KeyError::Invalid("no heartbeat was committed within the TTL of the lock. Use a longer TTL");
+
+/// The locks of a client and its clones.
+pub(crate) struct Locks {
+    registry: Arc<Registry>,
+    cancelled: CancelledAttempts,
+}
+
+impl Locks {
+    pub(crate) fn new(connector: &Arc<Connector>, pipelines: &Arc<Pipelines>) -> Self {
+        Self {
+            registry: Arc::new(Registry::new(connector, pipelines)),
+            cancelled: CancelledAttempts::default(),
+        }
+    }
+
+    /// Acquires a lock. Returns `None` only if the call would have to wait, but may not.
+    pub(crate) async fn acquire(
+        &self,
+        name: &[u8],
+        owner: &[u8],
+        ttl: Duration,
+        may_wait: bool,
+    ) -> Result<Option<Lock>, KeyError> {
+        if !TTL_RANGE.contains(&ttl) {
+            return Err(INVALID_TTL);
+        }
+        let keys = LockKeys::new(&self.registry, name);
+        let request = LockRequest {
+            owner: owner.to_vec(),
+            ttl,
+            may_wait,
+        };
+        loop {
+            let call = PendingCall::resume_or_start(&self.cancelled, &keys, &request);
+            let Some(lock) = call.finish().await? else {
+                return Ok(None);
+            };
+            // The claim may have taken longer than the TTL.
+            let confirmed = timeout(self.registry.deadline(), lock.regained()).await;
+            if confirmed.map_err(|_| TOO_SLOW)? {
+                return Ok(Some(lock));
+            }
+        }
+    }
+
+    pub(crate) fn owners(&self, name: &[u8]) -> LockOwners {
+        LockOwners::new(LockKeys::new(&self.registry, name))
+    }
+}

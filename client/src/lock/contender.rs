@@ -1,0 +1,334 @@
+//! The background task that waits for a lock and claims it.
+//!
+//! Each step reads the lock, and then makes one conditional write or waits for one heartbeat. So a
+//! failed condition, an unknown result and an eviction all lead to the same thing, the next step.
+//! The first waiter watches the owner, and every other waiter watches its predecessor, so a release
+//! wakes one contender. Whoever finds an expired waiter in its way removes that waiter.
+//!
+//! A new contender does not join a queue that stands still in front of a free lock. The first
+//! waiter may be dead, and impatient processes that exit while they wait would otherwise replace
+//! the dead waiters as fast as those expire.
+
+use super::expiry::Expiry;
+use super::held::Lock;
+use super::keys::{Heartbeat, LockKeys, LockState};
+use super::wakeup::{POLL_INTERVAL, Wait, Wakeup};
+use crate::entries::{Condition, Write};
+use crate::key_error::KeyError;
+use crate::task::Task;
+use quorate_raft::Offset;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+/// The longest queue. Further contenders wait for a place in it.
+const WAITERS_MAX: usize = 1024;
+
+/// The number of a waiter's heartbeats in one TTL.
+const WAITER_HEARTBEATS: u32 = 3;
+
+/// The arguments of a call, apart from the name of the lock.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct LockRequest {
+    pub(super) owner: Vec<u8>,
+    pub(super) ttl: Duration,
+    pub(super) may_wait: bool,
+}
+
+enum Step {
+    /// The lock is claimed with this token, by a write that was sent at this time.
+    Acquired(Offset, Instant),
+    Blocked(Wait),
+    /// The lock is free, but no call wants it at the moment.
+    Unwanted,
+    ReadAgain,
+}
+
+pub(super) struct Contender {
+    keys: LockKeys,
+    request: LockRequest,
+    id: String,
+    /// Whether a call waits for the result. The channel closes when none will again.
+    is_wanted: watch::Receiver<bool>,
+    wakeup: Wakeup,
+    owner_expiry: Expiry,
+    waiter_expiry: Expiry,
+    /// The task that sends the waiter's heartbeats, while this contender may be in the queue.
+    heartbeats: Option<Task<()>>,
+    /// The first waiter for whose claim this contender has waited outside the queue.
+    awaited_first: Option<String>,
+    /// When the oldest claim was sent that may have been stored.
+    claim_sent_at: Option<Instant>,
+    /// When this contender first saw an owner, and the TTL of the last one.
+    seen_owner: Option<(Instant, Duration)>,
+    /// The number of failed conditions since the last wait.
+    conflicts: u32,
+}
+
+impl Contender {
+    pub(super) fn new(
+        keys: LockKeys,
+        request: LockRequest,
+        id: String,
+        is_wanted: watch::Receiver<bool>,
+    ) -> Self {
+        Self {
+            wakeup: Wakeup::new(&keys.registry),
+            keys,
+            request,
+            id,
+            is_wanted,
+            owner_expiry: Expiry::default(),
+            waiter_expiry: Expiry::default(),
+            heartbeats: None,
+            awaited_first: None,
+            claim_sent_at: None,
+            seen_owner: None,
+            conflicts: 0,
+        }
+    }
+
+    pub(super) async fn run(mut self) -> Result<Option<Lock>, KeyError> {
+        let result = self.contend().await;
+        let has_written = self.heartbeats.take().is_some() || self.claim_sent_at.is_some();
+        if has_written && !matches!(result, Ok(Some(_))) {
+            tokio::spawn(withdraw(self.keys, self.id));
+        }
+        result
+    }
+
+    async fn contend(&mut self) -> Result<Option<Lock>, KeyError> {
+        // A refusal of a new call is a mistake that the caller should see at once. A later one is
+        // usually an operator's change, which has one deadline to pass.
+        let mut tolerates_refusals_until = None;
+        while self.is_wanted.has_changed().is_ok() {
+            match self.step().await {
+                Ok(Step::Acquired(token, sent_at)) => {
+                    return Ok(Some(Lock::start(
+                        &self.keys,
+                        &self.heartbeat(),
+                        token,
+                        sent_at,
+                    )));
+                }
+                Ok(Step::Blocked(_)) if !self.request.may_wait => break,
+                Ok(Step::Blocked(wait)) => {
+                    tokio::select! {
+                        () = self.wakeup.wait(&wait) => {}
+                        _ = self.is_wanted.wait_for(|_| false) => {}
+                    }
+                    self.conflicts = 0;
+                    tolerates_refusals_until = Some(Instant::now() + self.keys.registry.deadline());
+                }
+                Ok(Step::Unwanted) => drop(self.is_wanted.wait_for(|is_wanted| *is_wanted).await),
+                Ok(Step::ReadAgain) => {}
+                Err(KeyError::ConditionFailed(_)) => back_off(&mut self.conflicts).await,
+                // The next read shows the result. The caller does not own the lock in either case.
+                Err(KeyError::Unknown(_)) if self.request.may_wait => {}
+                Err(KeyError::Unknown(cause)) => return Err(KeyError::Failed(cause)),
+                Err(_) if Some(Instant::now()) < tolerates_refusals_until => {
+                    sleep(POLL_INTERVAL).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    async fn step(&mut self) -> Result<Step, KeyError> {
+        let mut _edit_permit = None;
+        if self.heartbeats.is_none() {
+            _edit_permit = self.keys.registry.edit_permit(&self.keys.queue).await;
+        }
+        let state = self.keys.read().await?;
+        if let Some((token, sent_at)) = state.token_of(&self.id).zip(self.claim_sent_at) {
+            return Ok(Step::Acquired(token, sent_at));
+        }
+        if let Some(heartbeat) = state.owners_heartbeat() {
+            let since = self
+                .seen_owner
+                .map_or_else(Instant::now, |(since, _)| since);
+            self.seen_owner = Some((since, heartbeat.ttl));
+        }
+        let place = state.place_of(&self.id);
+        if let Some(predecessor) = place.and_then(|own| state.waiters().nth(own.checked_sub(1)?)) {
+            return self.wait_for_waiter(&state, predecessor).await;
+        }
+        if let Some(token) = state.token().filter(|_| state.heartbeat.entry.is_none()) {
+            return self.replace_deleted_heartbeat(token).await;
+        }
+        let for_owner = self
+            .owner_expiry
+            .check_owner(&self.keys, &state, self.request.ttl)
+            .await?;
+        if place.is_none() {
+            return self.step_outside_queue(&state, for_owner).await;
+        }
+        match for_owner {
+            Some(wait) => Ok(Step::Blocked(wait)),
+            None => self.claim(&state).await,
+        }
+    }
+
+    async fn step_outside_queue(
+        &mut self,
+        state: &LockState,
+        for_owner: Option<Wait>,
+    ) -> Result<Step, KeyError> {
+        let first = state.waiters().next();
+        let awaited = self.awaited_first.as_deref();
+        let has_queue_moved = first.is_some() && awaited.is_some() && first != awaited;
+        let may_join = self.request.may_wait && state.waiters().count() < WAITERS_MAX;
+        if may_join && (for_owner.is_some() || has_queue_moved) {
+            match self.join(state).await {
+                Ok(()) => return Ok(Step::ReadAgain),
+                // A full log has no space for a waiter, but the contender can still wait.
+                Err(error) if error.is_policy_violation() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        match (for_owner, first) {
+            (Some(wait), _) => Ok(Step::Blocked(wait)),
+            (None, Some(first)) => {
+                self.awaited_first = Some(first.to_owned());
+                self.wait_for_waiter(state, first).await
+            }
+            (None, None) => self.claim(state).await,
+        }
+    }
+
+    async fn join(&mut self, state: &LockState) -> Result<(), KeyError> {
+        let writes = self.keys.enqueue(state, &self.heartbeat());
+        let result = self.keys.write(&writes).await;
+        if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
+            let [heartbeat, _] = writes;
+            let offset = result.as_ref().copied().unwrap_or_default();
+            let interval = self.request.ttl / WAITER_HEARTBEATS;
+            let sender = send_waiter_heartbeats(self.keys.clone(), heartbeat, offset, interval);
+            self.heartbeats = Some(Task::spawn(sender));
+        }
+        result.map(drop)
+    }
+
+    /// Waits for the waiter `id`, or removes it if it has expired.
+    async fn wait_for_waiter(&mut self, state: &LockState, id: &str) -> Result<Step, KeyError> {
+        let keys = &self.keys;
+        let (found, epoch) = keys.get(&keys.waiter(id)).await?;
+        let check = self
+            .waiter_expiry
+            .check(keys, &found, Offset(0), epoch, self.request.ttl);
+        if let Some(wait) = check.await? {
+            return Ok(Step::Blocked(wait));
+        }
+        // Usually the waiter has just left, and a read is cheaper than a failed condition.
+        if found.entry.is_some() || keys.get(&keys.queue).await?.0.entry == state.queue.entry {
+            let [delete, dequeue] = keys.dequeue(state, id);
+            keys.write(&[delete.only_if(found.unchanged()), dequeue])
+                .await?;
+            self.awaited_first = None;
+        }
+        Ok(Step::ReadAgain)
+    }
+
+    /// Gives an owner whose heartbeat somebody has deleted a whole TTL to send the next one.
+    async fn replace_deleted_heartbeat(&self, token: Offset) -> Result<Step, KeyError> {
+        let ttl = self.seen_owner.map_or(self.request.ttl, |(_, ttl)| ttl);
+        let write = Heartbeat { ttl, id: "unknown" }
+            .put(&self.keys.heartbeat)
+            .only_if(Condition::Absent)
+            .only_if(self.keys.fence(token));
+        self.keys.write(&[write]).await?;
+        Ok(Step::ReadAgain)
+    }
+
+    async fn claim(&mut self, state: &LockState) -> Result<Step, KeyError> {
+        let keys = &self.keys;
+        if let Some(timeout) = self.time_left_to_lost_owner() {
+            return Ok(Step::Blocked(Wait::new(
+                &keys.heartbeat,
+                &state.heartbeat,
+                timeout,
+            )));
+        }
+        if !*self.is_wanted.borrow() {
+            return Ok(Step::Unwanted);
+        }
+        let mut writes = vec![
+            Write::put(&keys.lock, &self.request.owner).only_if(state.lock.unchanged()),
+            self.heartbeat()
+                .put(&keys.heartbeat)
+                .only_if(state.heartbeat.unchanged()),
+        ];
+        if self.heartbeats.is_some() {
+            writes.extend(keys.dequeue(state, &self.id));
+        }
+        let sent_at = Instant::now();
+        let result = keys.write(&writes).await;
+        if let Err(KeyError::Unknown(_)) = result {
+            self.claim_sent_at.get_or_insert(sent_at);
+        }
+        Ok(Step::Acquired(result?, sent_at))
+    }
+
+    /// Returns for how long an owner whose claim a restore has lost may still rely on the lock.
+    fn time_left_to_lost_owner(&self) -> Option<Duration> {
+        let (seen_at, ttl) = self.seen_owner?;
+        let restored_at = self.keys.registry.connector.discovery.restored_at()?;
+        ttl.checked_sub(restored_at.elapsed())
+            .filter(|_| seen_at < restored_at)
+    }
+
+    fn heartbeat(&self) -> Heartbeat<'_> {
+        Heartbeat {
+            ttl: self.request.ttl,
+            id: &self.id,
+        }
+    }
+}
+
+/// Rewrites a waiter's heartbeat, which was last seen at `offset`, but never recreates it.
+async fn send_waiter_heartbeats(
+    keys: LockKeys,
+    heartbeat: Write,
+    mut offset: Offset,
+    interval: Duration,
+) {
+    loop {
+        sleep(interval).await;
+        let write = heartbeat.clone().only_if(Condition::Offset(offset));
+        match keys.write(&[write]).await {
+            Ok(stored) => offset = stored,
+            // A write with an unknown result may have been stored.
+            Err(KeyError::ConditionFailed(failed)) => offset = failed.actual.unwrap_or(offset),
+            Err(_) => {}
+        }
+    }
+}
+
+/// Removes the keys of a contender that has given up. They expire if this fails.
+async fn withdraw(keys: LockKeys, id: String) -> Result<(), KeyError> {
+    let _edit_permit = keys.registry.edit_permit(&keys.queue).await;
+    let mut conflicts = 0;
+    loop {
+        let state = keys.read().await?;
+        if let Some(token) = state.token_of(&id) {
+            return keys.release(token).await;
+        }
+        if state.place_of(&id).is_none() {
+            return Ok(());
+        }
+        match keys.write(&keys.dequeue(&state, &id)).await {
+            Err(KeyError::ConditionFailed(_)) => back_off(&mut conflicts).await,
+            result => return result.map(drop),
+        }
+    }
+}
+
+/// Counts a failed condition. From the third one on, pauses for a random and growing time.
+async fn back_off(conflicts: &mut u32) {
+    *conflicts += 1;
+    if *conflicts > 2 {
+        let random = u64::from_be_bytes(quorate_security::random());
+        sleep(Duration::from_millis(random % (1 << (*conflicts).min(10)))).await;
+    }
+}

@@ -1,0 +1,202 @@
+//! An acquired lock, and the task that sends its heartbeats.
+
+use super::keys::{Heartbeat, LockKeys};
+use super::registry::ActiveClaim;
+use crate::entries::{Condition, Write};
+use crate::error::ClientError;
+use crate::key_error::KeyError;
+use crate::task::Task;
+use quorate_raft::Offset;
+use std::fmt;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The number of heartbeats in one TTL.
+const HEARTBEATS: u32 = 5;
+
+/// An acquired lock, created by [`Client::lock`](crate::Client::lock). A background task sends its
+/// heartbeats.
+///
+/// A process can lose the lock while it is paused, before it has any chance to notice. So give each
+/// write that depends on the lock the condition [`Self::fence`], and pass [`Self::token`] to
+/// external systems.
+///
+/// Dropping the lock releases it in the background. If the runtime ends first, as at the end of
+/// `main`, the lock expires after its TTL instead. [`Self::release`] avoids that wait.
+#[must_use = "dropping the lock releases it"]
+pub struct Lock {
+    keys: LockKeys,
+    token: Offset,
+    /// The time until which the lock is certainly held. The channel closes when the lock is gone.
+    held_until: watch::Receiver<Instant>,
+    /// The heartbeat task, or `None` after a release.
+    heartbeats: Option<Task<()>>,
+    runtime: Handle,
+    /// The id of the claim, from the moment at which the caller receives the lock.
+    pub(super) claim: Option<ActiveClaim>,
+}
+
+impl Lock {
+    /// Starts the heartbeats for the claim that was sent at `sent_at` and stored at `token`.
+    pub(super) fn start(
+        keys: &LockKeys,
+        heartbeat: &Heartbeat,
+        token: Offset,
+        sent_at: Instant,
+    ) -> Self {
+        let (renewals, held_until) = watch::channel(sent_at + validity(heartbeat.ttl));
+        let sender = HeartbeatSender {
+            keys: keys.clone(),
+            write: [heartbeat.put(&keys.heartbeat).only_if(keys.fence(token))],
+            token,
+            ttl: heartbeat.ttl,
+            held_until: renewals,
+        };
+        Self {
+            keys: keys.clone(),
+            token,
+            held_until,
+            heartbeats: Some(Task::spawn(sender.run(sent_at))),
+            runtime: Handle::current(),
+            claim: None,
+        }
+    }
+
+    /// Returns the fencing token. Each later owner of the lock has a higher one.
+    #[must_use]
+    pub fn token(&self) -> Offset {
+        self.token
+    }
+
+    /// Returns a condition that holds only until the lock is released or taken by another owner.
+    #[must_use]
+    pub fn fence(&self) -> Condition {
+        self.keys.fence(self.token)
+    }
+
+    /// Returns whether a recent heartbeat rules out another owner at this moment.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        !self.is_gone() && Instant::now() < *self.held_until.borrow()
+    }
+
+    /// Waits until the lock is lost, or may be lost because no heartbeat was acknowledged for
+    /// almost a TTL. Stop the work that needs the lock then. This method is cancel safe.
+    pub async fn lost(&self) {
+        let mut renewals = self.held_until.clone();
+        while self.is_held() {
+            let until = *renewals.borrow_and_update();
+            let _ = timeout_at(until, renewals.changed()).await;
+        }
+    }
+
+    /// Waits until the quorum has settled the doubt that [`Self::lost`] reported. Returns `true` if
+    /// nobody else has had the lock meanwhile, so that the work can continue with the same token.
+    /// This method is cancel safe.
+    pub async fn regained(&self) -> bool {
+        let mut renewals = self.held_until.clone();
+        while !self.is_held() {
+            if renewals.changed().await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Releases the lock, so that a contender need not wait for the TTL.
+    ///
+    /// # Errors
+    /// Fails if the quorum does not take the write. The lock then expires.
+    pub async fn release(mut self) -> Result<(), KeyError> {
+        let released = self.keys.release(self.token).await;
+        self.heartbeats = None;
+        released
+    }
+
+    fn is_gone(&self) -> bool {
+        self.held_until.has_changed().is_err()
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        if self.heartbeats.is_some() && !self.is_gone() {
+            let runtime = Handle::try_current().unwrap_or_else(|_| self.runtime.clone());
+            let keys = self.keys.clone();
+            let token = self.token;
+            runtime.spawn(async move { keys.release(token).await });
+        }
+    }
+}
+
+impl fmt::Debug for Lock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Lock")
+            .field("key", &self.keys.lock)
+            .field("token", &self.token)
+            .field("is_held", &self.is_held())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Returns for how long a heartbeat holds. A tenth of the TTL is left for differing clock rates.
+fn validity(ttl: Duration) -> Duration {
+    ttl * 9 / 10
+}
+
+struct HeartbeatSender {
+    keys: LockKeys,
+    write: [Write; 1],
+    token: Offset,
+    ttl: Duration,
+    held_until: watch::Sender<Instant>,
+}
+
+impl HeartbeatSender {
+    /// Sends heartbeats until the lock is gone. A refusal for a quota, a permission or a setting
+    /// can pass, and says nothing about the lock.
+    async fn run(self, mut sent_at: Instant) {
+        let key = &self.keys.lock;
+        let discovery = &self.keys.registry.connector.discovery;
+        let mut restored_at = discovery.restored_at();
+        let mut is_failing = false;
+        loop {
+            sleep_until(sent_at + self.ttl / HEARTBEATS).await;
+            sent_at = Instant::now();
+            match self.keys.write(&self.write).await {
+                // The restore may have lost the claim of another owner.
+                Ok(_) if discovery.restored_at() != restored_at && self.has_lapsed() => {
+                    tracing::info!(?key, "lost a lock, because the log was restored");
+                    return drop(self.keys.release(self.token).await);
+                }
+                Ok(_) => {
+                    self.held_until.send_replace(sent_at + validity(self.ttl));
+                    restored_at = discovery.restored_at();
+                    is_failing = false;
+                }
+                Err(KeyError::Failed(error)) if matches!(*error, ClientError::Runtime(_)) => return,
+                Err(error) if ends_lock(&error) => {
+                    return tracing::info!(?key, %error, "lost a lock");
+                }
+                Err(_) if is_failing => {}
+                Err(error) => {
+                    tracing::warn!(?key, %error, "cannot renew a lock: trying again");
+                    is_failing = true;
+                }
+            }
+        }
+    }
+
+    fn has_lapsed(&self) -> bool {
+        *self.held_until.borrow() <= Instant::now()
+    }
+}
+
+fn ends_lock(error: &KeyError) -> bool {
+    match error {
+        KeyError::Failed(cause) => cause.is_other_log() && !cause.is_retriable(),
+        other => matches!(other, KeyError::ConditionFailed(_)),
+    }
+}

@@ -1,0 +1,46 @@
+//! Limits the reads in flight to those that the link and the leader serve promptly.
+//!
+//! A request that has been sent takes its share of the link even after its caller has given up. So
+//! a backlog has to wait in the client, where it can still be shed.
+
+use std::time::Duration;
+
+const LIMIT_MIN: usize = 4;
+const LIMIT_INITIAL: usize = 64;
+const LIMIT_MAX: usize = 256;
+
+/// The longest time that a request should wait behind the others in flight.
+const QUEUEING_MAX: Duration = Duration::from_millis(200);
+
+pub(super) struct ReadWindow {
+    pub(super) limit: usize,
+    queueing_max: Duration,
+    /// The shortest round trip on this connection.
+    fastest: Duration,
+}
+
+impl ReadWindow {
+    pub(super) fn new(deadline: Duration) -> Self {
+        Self {
+            limit: LIMIT_INITIAL,
+            queueing_max: QUEUEING_MAX.min(deadline / 8),
+            fastest: Duration::MAX,
+        }
+    }
+
+    pub(super) fn on_disconnect(&mut self) {
+        self.fastest = Duration::MAX;
+    }
+
+    /// Adapts the limit to the `latency` of a request that was the last of `depth` in flight.
+    pub(super) fn on_response(&mut self, depth: usize, latency: Duration) {
+        self.fastest = self.fastest.min(latency);
+        let allowed = self.fastest + self.queueing_max;
+        if latency > allowed {
+            let served_in_time = depth as f64 * allowed.div_duration_f64(latency);
+            self.limit = LIMIT_MIN.max(served_in_time as usize);
+        } else if 2 * depth > self.limit {
+            self.limit = LIMIT_MAX.min(self.limit + 1);
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Tests what refusals and operators' procedures do to the owner and the waiters of a lock.
+
+use super::client_locks::wait_for_waiters;
+use crate::common::keys::{client_of, restore, set_policy, with_conditions};
+use crate::common::{TestResult, WAIT_LIMIT, fixed_voter, run, s, scratch_dir, voter};
+use quorate_client::{KeyError, Lock};
+use quorate_testbed::Voters;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+/// A TTL that is longer than any stall of a busy machine.
+const TTL: Duration = s(6);
+
+struct OwnerAndWaiter {
+    lock: Lock,
+    waiter: JoinHandle<Result<Lock, KeyError>>,
+}
+
+impl OwnerAndWaiter {
+    async fn start(voter: &Voters) -> TestResult<Self> {
+        let client = client_of(voter).await?;
+        let lock = client.lock("job", "owner", TTL).await?;
+        let other = client_of(voter).await?;
+        let waiter = tokio::spawn(async move { other.lock("job", "waiter", s(600)).await });
+        wait_for_waiters(&client, 1).await?;
+        Ok(Self { lock, waiter })
+    }
+
+    /// Waits until the last heartbeat is older than the TTL.
+    async fn outlast_ttl(&self) -> TestResult {
+        timeout(WAIT_LIMIT, self.lock.lost()).await?;
+        sleep(TTL / 5).await;
+        Ok(())
+    }
+
+    async fn assert_owner_continues(self) -> TestResult {
+        assert!(timeout(WAIT_LIMIT, self.lock.regained()).await?);
+        assert!(!self.waiter.is_finished());
+        self.lock.release().await?;
+        assert!(timeout(WAIT_LIMIT, self.waiter).await???.is_held());
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owner_and_waiter_continue_after_conditions_were_off_for_a_ttl() -> TestResult {
+    let voter = voter().start()?;
+    let users = OwnerAndWaiter::start(&voter).await?;
+    set_policy(&voter, &["conditions=off"]).expect_success();
+    users.outlast_ttl().await?;
+    let refused = client_of(&voter).await?.lock("job", "new", TTL).await;
+    assert!(!refused.expect_err("no conditions").is_retriable());
+    set_policy(&voter, &["conditions=on"]).expect_success();
+    users.assert_owner_continues().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_does_not_expire_while_the_quota_refuses_its_heartbeats() -> TestResult {
+    let mut voter = voter().setting("log.max.bytes=100000").start()?;
+    let users = OwnerAndWaiter::start(&voter).await?;
+    let client = client_of(&voter).await?;
+    client.put("filler", vec![0; 100_000]).await?;
+    users.outlast_ttl().await?;
+    assert_eq!(
+        client.lock_owner("job").await?.expect("an owner").name,
+        "owner"
+    );
+    voter.stop(1)?;
+    voter.set(1, "log.max.bytes=10000000")?;
+    voter.restart(1)?;
+    users.assert_owner_continues().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleting_the_heartbeat_of_a_long_held_lock_lets_no_waiter_in() -> TestResult {
+    let voter = voter().start()?;
+    let users = OwnerAndWaiter::start(&voter).await?;
+    let client = client_of(&voter).await?;
+    sleep(TTL).await;
+    let deleted = client.delete("job/heartbeat").await?;
+    let mut heartbeats = client.watch("job/heartbeat", Some(deleted + 1)).await?;
+    timeout(WAIT_LIMIT, heartbeats.next()).await??;
+    assert_eq!(
+        client.lock_owner("job").await?.expect("an owner").name,
+        "owner"
+    );
+    users.assert_owner_continues().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiter_outwaits_an_owner_whose_claim_a_restore_has_lost() -> TestResult {
+    let mut voter = with_conditions(fixed_voter().start()?);
+    let dir = scratch_dir();
+    let backup = dir.path().join("backup");
+    let save = voter.client(&["snapshot", "save", &backup.to_string_lossy()]);
+    run(save, "", WAIT_LIMIT).expect_success();
+    let users = OwnerAndWaiter::start(&voter).await?;
+    let began = tokio::time::Instant::now();
+    restore(&mut voter, &backup)?;
+    let next = timeout(WAIT_LIMIT, users.waiter).await???;
+    assert!(began.elapsed() >= TTL && next.token() > users.lock.token());
+    assert!(!timeout(WAIT_LIMIT, users.lock.regained()).await?);
+    Ok(())
+}
