@@ -17,6 +17,7 @@ mod copy_state;
 mod describe;
 mod error;
 mod group;
+mod interruption;
 mod keys;
 mod log;
 mod manual;

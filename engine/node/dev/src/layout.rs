@@ -13,7 +13,8 @@
 
 use super::access_files::AccessFiles;
 use super::plan::{ID_MAX, Plan, check_ports, voter_dir};
-use super::{DevError, DevOptions, secure};
+use super::settings::{self, Setting};
+use super::{DevError, DevOptions, secure, topic};
 use quorate_config::format::{self, FirstVoters, FormatError, FormatRequest};
 use quorate_config::{ServerConfig, meta_properties, uuid};
 use quorate_properties::text_of;
@@ -71,8 +72,12 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    /// Loads the quorum in `options.dir`, creating it if it does not exist.
-    pub(super) fn prepare(options: &DevOptions, is_secure: bool) -> Result<Self, DevError> {
+    /// Loads the stopped quorum in `options.dir` with `settings`, creating it if it does not exist.
+    pub(super) fn prepare(
+        options: &DevOptions,
+        is_secure: bool,
+        settings: &[Setting],
+    ) -> Result<Self, DevError> {
         if !has_voters(&options.dir)? {
             let count = options.voters.unwrap_or(VOTERS);
             let base_port = options.base_port.unwrap_or(BASE_PORT);
@@ -80,9 +85,18 @@ impl Layout {
             fs::create_dir_all(&options.dir)
                 .map_err(DevError::io("create the directory", &options.dir))?;
             check_trial_dir(&options.dir)?;
-            make(&options.dir, base_port, count, options.now_s, is_secure)?;
+            make(
+                &options.dir,
+                base_port,
+                count,
+                options.now_s,
+                is_secure,
+                settings,
+            )?;
         }
-        let layout = Self::existing(options)?;
+        let (dir, ids) = find_voters(options)?;
+        reconfigure(&dir, &ids, settings)?;
+        let layout = Self::load(dir, ids)?;
         if is_secure && !layout.is_secure() {
             return Err(DevError::NotSecured { dir: layout.dir });
         }
@@ -96,48 +110,20 @@ impl Layout {
             .any(|voter| voter.config.security.is_secured())
     }
 
-    /// Checks that no voter of this quorum is running.
-    ///
-    /// # Errors
-    /// Returns `InUse` if another process has locked a voter's directory.
-    pub(super) fn check_unused(&self) -> Result<(), DevError> {
-        match self.running() {
-            Some(id) => Err(DevError::InUse {
-                dir: self.dir.clone(),
-                id,
-            }),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns the ID of a voter whose directory is locked by a running process, if any. Other lock
-    /// errors are left for the voter to report.
+    /// Returns the ID of a running voter, if any.
     pub(super) fn running(&self) -> Option<NodeId> {
-        let mut voters = self.voters.iter();
-        let in_use = voters.find(|voter| {
-            let locked = lock_dir(&voter.config.log_dir);
-            matches!(locked, Err(LockError::InUse { .. }))
-        });
+        let in_use = self.voters.iter().find(|voter| is_running(&voter.config));
         in_use.map(|voter| voter.id)
     }
 
     /// Loads the existing quorum in `options.dir`, updating its configuration files if the path or
     /// base port changed.
     pub(super) fn existing(options: &DevOptions) -> Result<Self, DevError> {
-        if !has_voters(&options.dir)? {
-            let dir = options.dir.clone();
-            return Err(DevError::NothingThere { dir });
-        }
-        let dir = absolute(&options.dir)?;
-        let ids = voter_ids(&dir)?;
-        let found = ids.len();
-        match options.voters.map(usize::from) {
-            Some(asked) if asked != found => {
-                return Err(DevError::OtherVoters { dir, found, asked });
-            }
-            _ => {}
-        }
-        follow_changes(&dir, &ids, options.base_port)?;
+        let (dir, ids) = find_voters(options)?;
+        Self::load(dir, ids)
+    }
+
+    fn load(dir: PathBuf, ids: Vec<NodeId>) -> Result<Self, DevError> {
         let mut voters = Vec::new();
         let mut cluster_id = String::new();
         for id in ids {
@@ -197,13 +183,15 @@ impl Layout {
             is_secure: self.is_secure(),
         };
         let path = properties_path(&self.dir, id);
-        let config = ServerConfig::from_text(&path, &plan.properties(id)?, "localhost")?;
+        let template = read_properties(&self.dir, self.voters[0].id)?;
+        let text = plan.properties(id)? + settings::split(&template).1;
+        let config = ServerConfig::from_text(&path, &text, "localhost")?;
         let files = self.access_files(&config)?;
         make_dir(&self.dir, id)?;
         if let Some(files) = files {
             files.install(&config.security)?;
         }
-        write_properties(&plan, id)?;
+        write_properties(&self.dir, id, &text)?;
         let request = FormatRequest {
             cluster_id: Some(&self.cluster_id),
             ignore_formatted: false,
@@ -216,6 +204,54 @@ impl Layout {
             config,
         })
     }
+}
+
+/// Returns the absolute directory and the voters of an existing quorum, whose configuration files
+/// it adapts to a new path or base port.
+fn find_voters(options: &DevOptions) -> Result<(PathBuf, Vec<NodeId>), DevError> {
+    if !has_voters(&options.dir)? {
+        let dir = options.dir.clone();
+        return Err(DevError::NothingThere { dir });
+    }
+    let dir = absolute(&options.dir)?;
+    let ids = voter_ids(&dir)?;
+    let found = ids.len();
+    match options.voters.map(usize::from) {
+        Some(asked) if asked != found => {
+            return Err(DevError::OtherVoters { dir, found, asked });
+        }
+        _ => {}
+    }
+    follow_changes(&dir, &ids, options.base_port)?;
+    Ok((dir, ids))
+}
+
+/// Returns whether a process has locked a voter's directory. Other lock errors are left for the
+/// voter to report.
+fn is_running(config: &ServerConfig) -> bool {
+    matches!(lock_dir(&config.log_dir), Err(LockError::InUse { .. }))
+}
+
+/// Stores `settings` for all voters, and renames their logs if the topic has changed. Fails without
+/// a change if a voter is running or a setting is invalid.
+fn reconfigure(dir: &Path, ids: &[NodeId], settings: &[Setting]) -> Result<(), DevError> {
+    let mut changes = Vec::new();
+    for &id in ids {
+        if is_running(&read_config(dir, id)?) {
+            let dir = dir.to_owned();
+            return Err(DevError::InUse { dir, id });
+        }
+        let text = read_properties(dir, id)?;
+        let merged = settings::merge(&properties_path(dir, id), &text, settings)?;
+        if merged != text {
+            changes.push((id, merged));
+        }
+    }
+    for (id, text) in changes {
+        write_properties(dir, id, &text)?;
+    }
+    let configs: Result<Vec<_>, _> = ids.iter().map(|id| read_config(dir, *id)).collect();
+    topic::rename_logs(&configs?)
 }
 
 /// Records that voter `id` was removed, without deleting its data.
@@ -267,6 +303,7 @@ fn make(
     count: u8,
     now_s: u64,
     is_secure: bool,
+    settings: &[Setting],
 ) -> Result<(), DevError> {
     let random = || uuid::random().map_err(DevError::io("generate a random id for", dir));
     let cluster_id = uuid::encode(random()?);
@@ -290,11 +327,13 @@ fn make(
     }
     let voters = FirstVoters::These(VoterSet::new(voters));
     for id in &plan.ids {
+        let path = properties_path(&plan.dir, *id);
+        let text = settings::merge(&path, &plan.properties(*id)?, settings)?;
         make_dir(&plan.dir, *id)?;
         if plan.is_secure {
             secure::install_users(&plan.dir, &voter_dir(&plan.dir, *id))?;
         }
-        write_properties(&plan, *id)?;
+        write_properties(&plan.dir, *id, &text)?;
         let request = FormatRequest {
             cluster_id: Some(&cluster_id),
             ignore_formatted: false,
@@ -313,9 +352,14 @@ fn make_dir(dir: &Path, id: NodeId) -> Result<(), DevError> {
     Ok(())
 }
 
-fn write_properties(plan: &Plan, id: NodeId) -> Result<(), DevError> {
-    let dir = voter_dir(&plan.dir, id);
-    let text = plan.properties(id)?;
+fn read_properties(dir: &Path, id: NodeId) -> Result<String, DevError> {
+    let path = properties_path(dir, id);
+    let bytes = fs::read(&path).map_err(DevError::io("read", &path))?;
+    Ok(text_of(&bytes))
+}
+
+fn write_properties(dir: &Path, id: NodeId, text: &str) -> Result<(), DevError> {
+    let dir = voter_dir(dir, id);
     meta_properties::write_durably(&dir, PROPERTIES, text.as_bytes())
         .map_err(DevError::io("write server.properties in", &dir))
 }
@@ -362,9 +406,10 @@ fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<
     for id in ids {
         let config = read_config(dir, *id)?;
         let path = properties_path(dir, *id);
-        let text = text_of(&fs::read(&path).map_err(DevError::io("read", &path))?);
+        let whole = read_properties(dir, *id)?;
+        let (text, settings) = settings::split(&whole);
         let made = Plan::of(&config);
-        let made = made.filter(|plan| plan.is_unedited(*id, &text).unwrap_or(false));
+        let made = made.filter(|plan| plan.is_unedited(*id, text).unwrap_or(false));
         let Some(made) = made else {
             if must_change {
                 let reason = if is_moved {
@@ -381,13 +426,14 @@ fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<
             base_port: port,
             ..made
         };
-        if plan.properties(*id)? != text {
-            changes.push((*id, plan));
+        let generated = plan.properties(*id)?;
+        if generated != text {
+            changes.push((*id, generated + settings));
         }
     }
     // Write the first voter's file last, because the next start uses it to detect changes.
-    for (id, plan) in changes.iter().rev() {
-        write_properties(plan, *id)?;
+    for (id, text) in changes.iter().rev() {
+        write_properties(dir, *id, text)?;
     }
     Ok(())
 }
@@ -453,162 +499,4 @@ fn read_cluster_id(dir: &Path, voter: &VoterPlan) -> Result<String, DevError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn options(dir: &Path) -> DevOptions {
-        DevOptions {
-            voters: None,
-            dir: dir.to_owned(),
-            base_port: None,
-            json: false,
-            logging: crate::VoterLogging::default(),
-            now_s: 0,
-        }
-    }
-
-    fn addresses(layout: &Layout) -> Vec<(String, String)> {
-        let addresses = |voter: &VoterPlan| {
-            let client = voter.address().unwrap();
-            (client.to_string(), voter.peer_address().to_string())
-        };
-        layout.voters.iter().map(addresses).collect()
-    }
-
-    /// Creates a quorum without the file system check, which the tests' temporary directory might
-    /// fail.
-    fn made(dir: &Path, base_port: u16, count: u8) -> Layout {
-        make(dir, base_port, count, 0, false).unwrap();
-        Layout::existing(&options(dir)).unwrap()
-    }
-
-    #[test]
-    fn voters_have_the_documented_ports_and_one_cluster() {
-        let dir = tempfile::tempdir().unwrap();
-        let layout = made(dir.path(), 9092, 3);
-        let expected = [
-            ("127.0.0.1:9092", "127.0.0.1:9192"),
-            ("127.0.0.1:9093", "127.0.0.1:9193"),
-            ("127.0.0.1:9094", "127.0.0.1:9194"),
-        ];
-        let expected = expected.map(|(client, peer)| (client.to_owned(), peer.to_owned()));
-        assert_eq!(addresses(&layout), expected);
-        for voter in &layout.voters {
-            let meta = format::check_formatted(&voter.config).unwrap();
-            assert_eq!(meta.cluster_id, layout.cluster_id);
-            assert_eq!(meta.node_id, voter.id);
-            assert_eq!(voter.config.bootstrap_servers.len(), 3);
-            assert!(voter.config.voters.is_empty(), "they can change");
-        }
-    }
-
-    #[test]
-    fn another_number_of_voters_is_refused() {
-        let dir = tempfile::tempdir().unwrap();
-        made(dir.path(), 9092, 3);
-        let asked = |voters| {
-            Layout::existing(&DevOptions {
-                voters: Some(voters),
-                ..options(dir.path())
-            })
-        };
-        assert_eq!(asked(3).unwrap().voters.len(), 3);
-        let fault = asked(5).unwrap_err().to_string();
-        assert!(
-            fault.contains("has 3 voters") && fault.contains("--voters is 5"),
-            "{fault}"
-        );
-    }
-
-    #[test]
-    fn another_base_port_or_place_changes_all_files() {
-        let dir = tempfile::tempdir().unwrap();
-        let old = dir.path().join("old");
-        fs::create_dir(&old).unwrap();
-        let cluster_id = made(&old, 9092, 2).cluster_id;
-        let place = dir.path().join("new\\place");
-        fs::rename(&old, &place).unwrap();
-        let moved = DevOptions {
-            base_port: Some(20_000),
-            ..options(&place)
-        };
-        let layout = Layout::existing(&moved).unwrap();
-        assert_eq!(layout.cluster_id, cluster_id);
-        let ports = addresses(&layout);
-        assert_eq!(ports[1].0, "127.0.0.1:20001");
-        assert_eq!(ports[1].1, "127.0.0.1:20101");
-        let config = &layout.voters[1].config;
-        assert_eq!(config.log_dir, absolute(&place).unwrap().join("voter-2"));
-    }
-
-    #[test]
-    fn files_of_a_time_without_admin_listeners_get_one_unless_edited() {
-        let dir = tempfile::tempdir().unwrap();
-        made(dir.path(), 9092, 2);
-        let without = |id: NodeId| {
-            let path = properties_path(dir.path(), id);
-            let text = fs::read_to_string(&path).unwrap();
-            let lines = text.lines().filter(|line| !line.starts_with("admin."));
-            fs::write(
-                &path,
-                lines.map(|line| format!("{line}\n")).collect::<String>(),
-            )
-            .unwrap();
-        };
-        without(1);
-        without(2);
-        let layout = Layout::existing(&options(dir.path())).unwrap();
-        let pages: Vec<_> = layout.voters.iter().map(VoterPlan::page_address).collect();
-        let expected = ["http://127.0.0.1:9242/", "http://127.0.0.1:9243/"];
-        assert_eq!(pages, expected.map(|page| Some(page.to_owned())));
-    }
-
-    #[test]
-    fn an_edited_file_is_taken_as_it_is_and_never_overwritten() {
-        let dir = tempfile::tempdir().unwrap();
-        made(dir.path(), 9092, 2);
-        let path = properties_path(dir.path(), 2);
-        let text = fs::read_to_string(&path).unwrap() + "quorate.cores=fused\n";
-        fs::write(&path, &text).unwrap();
-        let layout = Layout::existing(&options(dir.path())).unwrap();
-        assert_eq!(layout.voters[1].config.cores, quorate_config::Cores::Fused);
-        let elsewhere = DevOptions {
-            base_port: Some(20_000),
-            ..options(dir.path())
-        };
-        let fault = Layout::existing(&elsewhere).unwrap_err().to_string();
-        assert!(
-            fault.contains("was edited") && fault.contains("--base-port"),
-            "{fault}"
-        );
-        assert_eq!(fs::read_to_string(&path).unwrap(), text);
-    }
-
-    #[test]
-    fn a_voter_that_lost_its_data_is_not_made_anew() {
-        for lost in ["voter-1", "voter-2", "voter-2/__cluster_metadata-0"] {
-            let dir = tempfile::tempdir().unwrap();
-            made(dir.path(), 9092, 3);
-            fs::remove_dir_all(dir.path().join(lost)).unwrap();
-            let fault = Layout::prepare(&options(dir.path()), false).unwrap_err();
-            assert!(
-                matches!(fault, DevError::Incomplete { .. }),
-                "{lost}: {fault}"
-            );
-            assert!(!dir.path().join(lost).exists());
-        }
-    }
-
-    #[test]
-    fn without_a_quorum_no_single_voter_runs() {
-        let dir = tempfile::tempdir().unwrap();
-        for dir in [dir.path().to_owned(), dir.path().join("none")] {
-            let fault = crate::only(&options(&dir), 1).unwrap_err();
-            assert!(matches!(fault, DevError::NothingThere { .. }), "{fault}");
-        }
-        made(dir.path(), 9092, 3);
-        assert_eq!(crate::only(&options(dir.path()), 3).unwrap().node_id, 3);
-        let fault = crate::only(&options(dir.path()), 4).unwrap_err();
-        assert!(matches!(fault, DevError::NoSuchVoter { voters: 3, .. }));
-    }
-}
+mod tests;

@@ -20,9 +20,11 @@ mod plan;
 mod released;
 mod screen;
 mod secure;
+mod settings;
 mod status;
 mod supervisor;
 mod table;
+mod topic;
 mod voter;
 
 pub use default_servers::default_servers;
@@ -37,6 +39,7 @@ use std::path::PathBuf;
 use supervisor::Supervisor;
 use thiserror::Error;
 
+pub use topic::stored_topic;
 pub use voter::keep_to_one_cpu;
 
 /// The options of `quorate dev`.
@@ -249,8 +252,20 @@ impl DevError {
 /// elected in time in JSON mode. Also fails if `is_secure` is set but the existing quorum is not
 /// secured.
 pub fn run_quorum(options: &DevOptions, is_secure: bool) -> Result<(), DevError> {
-    let layout = Layout::prepare(options, is_secure)?;
-    layout.check_unused()?;
+    run_with_settings(options, is_secure, &[])
+}
+
+/// Runs a quorum like [`run_quorum`], after storing `settings` in each voter's configuration.
+///
+/// # Errors
+/// Also fails if a setting is invalid.
+#[doc(hidden)]
+pub fn run_with_settings(
+    options: &DevOptions,
+    is_secure: bool,
+    settings: &[(String, String)],
+) -> Result<(), DevError> {
+    let layout = Layout::prepare(options, is_secure, settings)?;
     let (_, only_for_trials) = check_trial_dir(&layout.voters[0].config.log_dir)?;
     Supervisor::start(&layout, options)?.run(only_for_trials)
 }

@@ -74,6 +74,8 @@ pub(super) struct Supervisor {
     status: Option<QuorumStatus>,
     /// The most recently announced leader and its epoch, or `None` before the first leader.
     announced: Option<(NodeId, Epoch)>,
+    /// The last printed hint, which other voters may repeat.
+    last_hint: String,
 }
 
 impl Supervisor {
@@ -113,6 +115,7 @@ impl Supervisor {
             _polling: polling,
             status: None,
             announced: None,
+            last_hint: String::new(),
         })
     }
 
@@ -197,6 +200,21 @@ impl Supervisor {
         Ok(())
     }
 
+    fn print_topic_hints(&mut self) -> Result<(), DevError> {
+        let hints = self
+            .voters
+            .iter_mut()
+            .flat_map(VoterProcess::new_topic_hints);
+        let hints: Vec<_> = hints.flatten().collect();
+        for hint in hints {
+            if hint != self.last_hint {
+                self.warn(&format!("warning: {hint}"))?;
+                self.last_hint = hint;
+            }
+        }
+        Ok(())
+    }
+
     fn publish_addresses(&self) {
         let voters = self.voters.iter();
         let known = voters.filter_map(|voter| voter.plan.address().cloned());
@@ -210,6 +228,7 @@ impl Supervisor {
         self.status = status;
         if self.announced.is_some() {
             self.follow_changes()?;
+            self.print_topic_hints()?;
         }
         let status = self.status.as_ref().filter(|one| status::commits(one));
         let leader = status.map(|status| (status.leader_id, status.leader_epoch));

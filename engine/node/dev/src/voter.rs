@@ -44,6 +44,8 @@ pub(super) struct VoterProcess {
     ended: Option<ExitStatus>,
     /// The position in `log.txt` at which this process's output starts.
     log_start: u64,
+    /// The position in `log.txt` up to which [`Self::new_topic_hints`] has read.
+    hints_end: u64,
 }
 
 impl VoterProcess {
@@ -88,6 +90,7 @@ impl VoterProcess {
             child,
             ended: None,
             log_start,
+            hints_end: log_start,
         })
     }
 
@@ -119,6 +122,18 @@ impl VoterProcess {
             // The process may be exiting already.
             let _ = kill_process(pid, signal);
         }
+    }
+
+    /// Returns the new warnings in `log.txt` about clients that want another topic. Such a client
+    /// waits silently, so its user looks at the output of `quorate dev`.
+    pub(super) fn new_topic_hints(&mut self) -> io::Result<Vec<String>> {
+        let mut file = File::open(self.plan.log_path())?;
+        file.seek(SeekFrom::Start(self.hints_end))?;
+        let mut bytes = Vec::new();
+        self.hints_end += file.take(LOG_SEARCHED_MAX).read_to_end(&mut bytes)? as u64;
+        let hint = |line: &str| Some(line[line.find("a client asked for the topic")?..].to_owned());
+        let text = String::from_utf8_lossy(&bytes);
+        Ok(text.lines().filter_map(hint).collect())
     }
 
     /// Returns the last fatal error message that this process wrote to `log.txt`, if any.

@@ -18,7 +18,7 @@ use quorate_terminal::logging;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::Signals;
 use signal_hook::{flag, low_level};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::{io, thread};
 
@@ -55,6 +55,12 @@ fn exit_during_startup(signal: i32) -> ! {
     tracing::info!(
         "stopping the node on a signal before its log is open. The next start opens the log again"
     );
+    exit_by(signal)
+}
+
+/// Ends this process as if `signal` had no handler.
+#[doc(hidden)]
+pub fn exit_by(signal: i32) -> ! {
     logging::flush(logging::EXIT_PATIENCE);
     if std::process::id() != 1 {
         // systemd treats death by the signal as a clean stop, but a nonzero exit code as a failure.
@@ -130,6 +136,32 @@ impl NodeSignals {
     pub(crate) fn stop_gracefully(&self) {
         self.is_open.store(true, Ordering::Release);
     }
+}
+
+/// Lets a command finish its work in flight after SIGTERM, SIGINT or SIGHUP. The first signal is
+/// stored in `received` at once, and `on_signal` then runs on a thread. A signal that the parent
+/// has ignored, as `nohup` does, stays ignored.
+///
+/// # Errors
+/// Fails if the signal handlers cannot be registered.
+#[doc(hidden)]
+pub fn defer_interruption(
+    received: &Arc<AtomicUsize>,
+    on_signal: impl FnOnce(i32) + Send + 'static,
+) -> io::Result<()> {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    let mut wanted = vec![SIGHUP, SIGTERM, SIGINT];
+    wanted.retain(|signal| ignored.unwrap_or(0) & 1 << (signal - 1) == 0);
+    let mut signals = Signals::new(&wanted)?;
+    for &signal in &wanted {
+        flag::register_usize(signal, Arc::clone(received), signal as usize)?;
+    }
+    IS_UNHANDLED.store(false, Ordering::SeqCst);
+    let run = move || signals.forever().next().map(on_signal);
+    thread::Builder::new().name("signals".into()).spawn(run)?;
+    Ok(())
 }
 
 /// Returns the exit code that a shell reports for a process killed by `signal`.

@@ -8,16 +8,15 @@ use super::CliError;
 use super::args::{Addresses, AppendArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::error::Failure;
+use super::interruption::Interruption;
 use super::output::Output;
 use bytes::Bytes;
-use futures_util::future::select;
 use quorate_client::{AppendError, Appender, Client, Committed, KeyError};
 use quorate_format::{BATCH_BYTES_MAX, BatchBuilder, NewRecord};
 use quorate_raft::Offset;
 use quorate_wire::ListenerKind;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read};
-use std::pin::pin;
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -40,6 +39,7 @@ type Commits = Vec<(Offset, Duration)>;
 /// Appends until standard input ends.
 pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
     let Addresses(bootstrap) = &args.quorum.servers()?;
+    let interruption = Interruption::install()?;
     let (lines, input) = channel(CHANNEL_CAPACITY);
     let (output, commits) = channel(CHANNEL_CAPACITY);
     thread::Builder::new()
@@ -53,6 +53,8 @@ pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
         input,
         output,
         pushed_at: VecDeque::new(),
+        interruption: &interruption,
+        committed_lines: 0,
     };
     let result = run_on_quorum(async |search| {
         let options = options(&args.quorum.topic);
@@ -63,9 +65,14 @@ pub(super) fn run(args: AppendArgs) -> Result<(), Failure> {
             Ok(command.append_each(&mut client.appender()).await)
         }
     });
+    let committed_lines = command.committed_lines;
     drop(command);
-    printer.join().expect("printing does not panic");
-    result?
+    let unprinted = printer.join().expect("printing does not panic");
+    result??;
+    interruption.exit_if_received(committed_lines);
+    unprinted.map_or(Ok(()), |(last, error)| {
+        Err(Failure::Unprinted(last.0, error))
+    })
 }
 
 struct AppendCommand<'a> {
@@ -74,6 +81,8 @@ struct AppendCommand<'a> {
     output: Sender<Commits>,
     /// The time at which each line without an offset was pushed.
     pushed_at: VecDeque<Instant>,
+    interruption: &'a Interruption,
+    committed_lines: usize,
 }
 
 impl AppendCommand<'_> {
@@ -94,8 +103,8 @@ impl AppendCommand<'_> {
                     self.report(&committed).await;
                     continue;
                 }
-                Event::Input(lines) => lines?,
-                Event::End => return Ok(()),
+                Event::Input(lines) if self.interruption.may_send() => lines?,
+                Event::Input(_) | Event::End => return Ok(()),
             };
             for line in lines {
                 if appender
@@ -119,10 +128,12 @@ impl AppendCommand<'_> {
                 Err(_) => Event::End,
             }
         };
-        if self.pushed_at.len() >= PENDING_LINES_MAX {
-            return commit.await;
+        tokio::select! {
+            biased;
+            event = commit => event,
+            () = self.interruption.wait() => Event::End,
+            event = input, if self.pushed_at.len() < PENDING_LINES_MAX => event,
         }
-        select(pin!(commit), pin!(input)).await.factor_first().0
     }
 
     async fn report(&mut self, committed: &Committed) {
@@ -135,8 +146,9 @@ impl AppendCommand<'_> {
         self.print(commits).await;
     }
 
-    async fn print(&self, commits: Commits) {
-        // The append continues if standard output has failed.
+    async fn print(&mut self, commits: Commits) {
+        self.committed_lines += commits.len();
+        // The append continues if the reader of standard output has gone.
         let _ = self.output.send(commits).await;
     }
 
@@ -153,10 +165,10 @@ impl AppendCommand<'_> {
                 all.push(line);
             }
         }
-        if all.is_empty() {
+        if all.is_empty() || !self.interruption.may_send() {
             return Ok(());
         }
-        let batch = batch(self.key, &all, unix_ms(), 1)?;
+        let batch = batch(self.key, &all, unix_ms())?;
         let sent = now();
         let base = client.append(batch).await.map_err(|error| {
             let is_unknown = matches!(error, KeyError::Unknown(_));
@@ -173,7 +185,7 @@ impl AppendCommand<'_> {
 enum Event {
     Input(Chunk),
     Committed(Committed),
-    /// The input has ended, or the appender has stopped.
+    /// The input has ended, the appender has stopped, or a signal has arrived.
     End,
 }
 
@@ -207,14 +219,8 @@ fn failure(error: &KeyError, number: u64, last_unknown: Option<u64>) -> Failure 
     ))
 }
 
-/// Builds a batch with one record per line. `number` is the first line's number, for error
-/// messages.
-fn batch(
-    key: Option<&[u8]>,
-    lines: &[Vec<u8>],
-    now_ms: i64,
-    number: usize,
-) -> Result<Bytes, CliError> {
+/// Builds a batch with one record per line.
+fn batch(key: Option<&[u8]>, lines: &[Vec<u8>], now_ms: i64) -> Result<Bytes, CliError> {
     let mut builder = BatchBuilder::produced();
     for line in lines {
         builder.push(NewRecord {
@@ -223,7 +229,7 @@ fn batch(
         });
         if builder.size() > BATCH_BYTES_MAX {
             return Err(match lines {
-                [_] => CliError::LineTooLong { number },
+                [_] => CliError::LineTooLong { number: 1 },
                 _ => CliError::BatchTooLarge,
             });
         }
@@ -231,21 +237,26 @@ fn batch(
     Ok(builder.build().into())
 }
 
-/// Prints committed offsets until the channel is closed or standard output fails.
-fn print_offsets(mut commits: Receiver<Commits>) {
+/// Prints committed offsets until the channel is closed. If standard output fails, returns its
+/// error with the last offset.
+fn print_offsets(mut channel: Receiver<Commits>) -> Option<(Offset, io::Error)> {
     let mut out = Output::new();
-    while let Some(commits) = commits.blocking_recv() {
+    while let Some(commits) = channel.blocking_recv() {
         let printed = commits.iter().try_for_each(|(offset, elapsed)| {
             let ms = elapsed.as_secs_f64() * 1000.0;
             out.line(format_args!("offset {offset} committed in {ms:.3} ms"))
         });
         if let Err(error) = printed.and_then(|()| out.flush()) {
-            if error.kind() != io::ErrorKind::BrokenPipe {
-                tracing::warn!(%error, "the append continues, but its offsets cannot be printed");
+            if error.kind() == io::ErrorKind::BrokenPipe {
+                break;
             }
-            return;
+            tracing::warn!(%error, "the append continues, but its offsets cannot be printed");
+            let later = std::iter::from_fn(|| channel.blocking_recv());
+            let (last, _) = later.last().unwrap_or(commits).pop()?;
+            return Some((last, error));
         }
     }
+    None
 }
 
 fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
@@ -327,7 +338,7 @@ mod tests {
     #[test]
     fn a_batch_has_a_record_per_line_with_the_key() {
         let lines = [b"one".to_vec(), b"".to_vec()];
-        let batch = batch(Some(b"k"), &lines, 1234, 1).unwrap();
+        let batch = batch(Some(b"k"), &lines, 1234).unwrap();
         assert_eq!(check_produced(&batch).unwrap().count, 2);
         let read: Vec<_> = records(&batch).unwrap().map(Result::unwrap).collect();
         assert_eq!(read[0].value, Some(&b"one"[..]));
@@ -342,13 +353,13 @@ mod tests {
     fn what_does_not_fit_into_a_batch_is_refused_by_its_line() {
         let long = vec![b'x'; BATCH_BYTES_MAX + 1];
         assert_eq!(lines_of(&long), [&long[..]], "cut above the limit only");
-        let fault = batch(None, std::slice::from_ref(&long), 0, 7).unwrap_err();
-        assert!(fault.to_string().starts_with("line 7 "), "{fault}");
+        let fault = batch(None, std::slice::from_ref(&long), 0).unwrap_err();
+        assert!(fault.to_string().starts_with("line 1 "), "{fault}");
         let halves = [
             vec![b'x'; BATCH_BYTES_MAX / 2],
             vec![b'x'; BATCH_BYTES_MAX / 2],
         ];
-        let fault = batch(None, &halves, 0, 1).unwrap_err();
+        let fault = batch(None, &halves, 0).unwrap_err();
         assert!(matches!(fault, CliError::BatchTooLarge));
     }
 

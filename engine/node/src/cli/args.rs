@@ -256,6 +256,7 @@ with a warning if it may lose records, as tmpfs does.
 Examples:
   quorate dev                      three voters, with a live table
   quorate dev --json               for scripts: one JSON line as soon as a leader is elected
+  quorate dev --topic purchases    for a Kafka client that expects this topic
   quorate dev --voters 5 --dir /data/five --base-port 19092
   quorate dev --only 2             start voter 2 again, from another terminal
   quorate dev --add-voter          grow the quorum, from another terminal
@@ -273,6 +274,13 @@ pub(super) struct DevArgs {
     /// Create the quorum with TLS and authentication, including certificates and a user
     #[arg(long, conflicts_with_all = ["only", "add_voter", "remove_voter"])]
     pub secure: bool,
+    /// Name of the log's topic, which stays for later runs. Default: __cluster_metadata
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["only", "add_voter", "remove_voter"])]
+    pub topic: Option<String>,
+    /// Set a configuration key on all voters, also for later runs. May be given several times
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(conflicts_with_all = ["only", "add_voter", "remove_voter"])]
+    pub set: Vec<(String, String)>,
     /// Print one JSON line with the leader and all addresses instead of a table
     #[arg(long)]
     pub json: bool,
@@ -500,6 +508,9 @@ the leader fails, each line is appended exactly once and in order.
 A record contains every byte of its line except the line feed, so convert Windows line endings with
 dos2unix first.
 
+After Ctrl-C or SIGTERM, the command waits up to 5 s for the lines in flight, and reports the line
+at which to resume.
+
 Examples:
   echo hello | quorate append --bootstrap-server 127.0.0.1:9092
   quorate append --bootstrap-server 127.0.0.1:9092 --key config --atomic < changes.txt")]
@@ -521,6 +532,7 @@ are not printed.
 
 Examples:
   quorate tail --bootstrap-server 127.0.0.1:9092
+  quorate tail --bootstrap-server 127.0.0.1:9092 -n 10 -f
   quorate tail --bootstrap-server 127.0.0.1:9092 --from 100 --follow --json")]
 pub(super) struct TailArgs {
     #[command(flatten)]
@@ -528,8 +540,11 @@ pub(super) struct TailArgs {
     /// First offset to print. Default: the start of the log
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     pub from: Option<i64>,
+    /// Begin with the last N records
+    #[arg(long, short = 'n', value_name = "N", conflicts_with = "from")]
+    pub lines: Option<usize>,
     /// Wait for new records at the end of the log
-    #[arg(long)]
+    #[arg(long, short)]
     pub follow: bool,
     /// Print one JSON object per record
     #[arg(long)]

@@ -3,7 +3,7 @@
 use super::args::{Addresses, KeyCommand};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::error::Failure;
-use super::output::{Output, printable, serialize_bytes};
+use super::output::{Output, exit_when_reader_leaves, printable, serialize_bytes};
 use quorate_client::{Client, ClientError, Condition, Entry, KeyError, Watch, Write};
 use quorate_format::BATCH_BYTES_MAX;
 use quorate_raft::Offset;
@@ -125,6 +125,7 @@ async fn execute(
             }?)
         }
         KeyCommand::Watch { prefix, from, .. } => {
+            exit_when_reader_leaves()?;
             follow(client.watch(bytes_or(prefix, &[]), *from).await?, printer).await
         }
     }

@@ -232,8 +232,11 @@ pub(super) fn dev(args: DevArgs, logging: VoterLogging) -> Result<(), CliError> 
     if let Some(id) = args.remove_voter {
         return remove_dev_voter(&options, id);
     }
+    let topic_key = quorate_config::keys::TOPIC_NAME.name.to_owned();
+    let mut settings = args.set;
+    settings.extend(args.topic.map(|topic| (topic_key, topic)));
     match args.only {
-        None => Ok(dev::run_quorum(&options, args.secure)?),
+        None => Ok(dev::run_with_settings(&options, args.secure, &settings)?),
         Some(id) => Ok(run_node(dev::only(&options, id)?, Purpose::Trial)?),
     }
 }

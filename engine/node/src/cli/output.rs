@@ -1,6 +1,7 @@
 //! Fallible writes to standard output, used because `println!` panics on a closed pipe.
 
 use super::CliError;
+use rustix::event::{PollFd, PollFlags, poll};
 use serde::ser::SerializeMap;
 use std::io::{self, IsTerminal, StdoutLock, Write};
 
@@ -101,4 +102,20 @@ pub(super) fn print_lines(lines: &[String]) -> Result<(), CliError> {
     let mut out = Output::new();
     lines.iter().try_for_each(|line| out.line(line))?;
     Ok(out.flush()?)
+}
+
+/// Ends the process when the reader of standard output has gone. A command that waits for records
+/// would otherwise notice that only at its next write.
+pub(super) fn exit_when_reader_leaves() -> io::Result<()> {
+    let watch = || {
+        let stdout = io::stdout();
+        let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
+        let polled = rustix::io::retry_on_intr(|| poll(&mut watched, None));
+        let events = watched[0].revents();
+        if polled.is_ok() && events.intersects(PollFlags::ERR | PollFlags::HUP) {
+            std::process::exit(0);
+        }
+    };
+    let thread = std::thread::Builder::new().name("output-watch".into());
+    thread.spawn(watch).map(drop)
 }

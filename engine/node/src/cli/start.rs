@@ -55,6 +55,15 @@ pub(super) fn run(command: &StartCommand) -> Result<(), Failure> {
              {configured}. Correct --id or --dir",
             path.display()
         )),
+        ServerError::Format(FormatError::LogMissing { .. })
+            if let Some(stored) = quorate_dev::stored_topic(&dir) =>
+        {
+            Failure::Refused(format!(
+                "the log in {} has the topic {stored}, and quorum.topic.name differs. Start the \
+                 node with --topic {stored}, or create a new quorum in another --dir",
+                dir.display()
+            ))
+        }
         ServerError::Format(FormatError::OnlyItself { .. }) => Failure::Refused(
             "--join lists only this node. List other nodes, or begin a quorum with --voters".into(),
         ),
@@ -105,6 +114,9 @@ pub(super) fn configuration(args: &StartArgs) -> Result<ServerConfig, String> {
     let mut keys = Keys(sources);
     let id = keys.set_id(args.id)?;
     keys.set_dir(args.dir.as_deref())?;
+    if let Some(topic) = &args.topic {
+        keys.set_flag("--topic", &keys::TOPIC_NAME, topic)?;
+    }
     let own = keys.set_quorum(args, id)?;
     keys.set_listeners(args, own)?;
     keys.set_default(&keys::PROCESS_ROLES, "controller")?;

@@ -4,7 +4,7 @@ use super::CliError;
 use super::args::{Addresses, TailArgs};
 use super::connect::{connect, options, run as run_on_quorum};
 use super::copy::local_start;
-use super::output::{Output, printable, serialize_bytes};
+use super::output::{Output, exit_when_reader_leaves, printable, serialize_bytes};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, FetchResult, OffsetSpec, Search};
 use quorate_format::{Decompressor, MetadataRecord, Record, batches, decode_metadata_record};
@@ -12,15 +12,21 @@ use quorate_raft::Offset;
 use quorate_wire::ListenerKind;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
+use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 
 /// The maximum wait of a Fetch. A hung leader cannot be detected sooner than this.
 const WAIT_MS: i32 = 500;
 /// The maximum number of record bytes per Fetch response.
 const BYTES_MAX: i32 = 1 << 20;
 
-/// Prints committed records, starting at `--from` or at the beginning of the log.
+/// Prints committed records, starting at `--from`, at the last `--lines` or at the beginning of the
+/// log.
 pub(super) fn run(args: TailArgs) -> Result<(), CliError> {
+    if args.follow {
+        exit_when_reader_leaves()?;
+    }
     run_on_quorum(async |search| tail(&args, search).await)
 }
 
@@ -36,6 +42,9 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
     if next > end {
         return Err(CliError::BeyondEnd { from: next, end });
     }
+    if let Some(count) = args.lines {
+        next = start_of_last(&mut client, next..end, count).await?;
+    }
     let mut printer = Printer {
         out: Output::new(),
         json: args.json,
@@ -47,7 +56,9 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
         let leader = client.leader_address().cloned();
         while args.follow || next < end {
             let fetched = fetch(&mut client, next, args.follow).await?;
-            next = printer.print_batches(next, &fetched.records, &mut decompressor)?;
+            next = visit_records(next, &fetched.records, &mut decompressor, |record| {
+                printer.print(record)
+            })?;
             printer.out.flush()?;
         }
         // A snapshot omits superseded records, including tombstones, and their replacements may lie
@@ -65,14 +76,82 @@ async fn tail(args: &TailArgs, search: Search) -> Result<(), CliError> {
 
 /// Fetches records at `from`. With `follow`, retries indefinitely while there is no leader.
 async fn fetch(client: &mut Client, from: Offset, follow: bool) -> Result<FetchResult, CliError> {
+    let restored_at = client.restored_at();
     loop {
         match client.fetch(from, WAIT_MS, BYTES_MAX).await {
             Err(error @ ClientError::GaveUp { .. }) if follow => {
                 tracing::warn!(%error, "no leader responded: trying again");
             }
-            fetched => return Ok(fetched?),
+            fetched => {
+                if client.restored_at() != restored_at {
+                    tracing::warn!(
+                        "the log was restored or recovered, so printed records before offset \
+                         {from} may be gone"
+                    );
+                }
+                return Ok(fetched?);
+            }
         }
     }
+}
+
+/// Returns the offset of the first of the last `count` records in `range`. Offsets have gaps, so
+/// the search goes backward in windows of doubling size.
+async fn start_of_last(
+    client: &mut Client,
+    mut range: Range<Offset>,
+    mut count: usize,
+) -> Result<Offset, CliError> {
+    let mut decompressor = Decompressor::new();
+    let mut width = i64::try_from(count).unwrap_or(i64::MAX);
+    while count > 0 && !range.is_empty() {
+        let window = Offset(range.end.0 - width).max(range.start)..range.end;
+        let mut newest = VecDeque::new();
+        let mut next = window.start;
+        while next < window.end {
+            let fetched = fetch(client, next, false).await?;
+            next = visit_records(next, &fetched.records, &mut decompressor, |record| {
+                if record.offset < window.end {
+                    newest.push_front(record.offset);
+                    newest.truncate(count);
+                }
+                Ok(())
+            })?;
+        }
+        if let Some(first) = newest.get(count - 1) {
+            return Ok(*first);
+        }
+        count -= newest.len();
+        range.end = window.start;
+        width = width.saturating_mul(2);
+    }
+    Ok(range.end)
+}
+
+/// Visits the records in `bytes` at or after `from`, and returns the next offset to fetch.
+fn visit_records(
+    from: Offset,
+    bytes: &Bytes,
+    decompressor: &mut Decompressor,
+    mut visit: impl FnMut(&Record<'_>) -> io::Result<()>,
+) -> Result<Offset, CliError> {
+    let mut next = from;
+    let broken = |offset| move |source| CliError::Batch { offset, source };
+    for batch in batches(bytes) {
+        let (header, range) = batch.map_err(broken(next))?;
+        // Control batches concern replicas only.
+        if !header.is_control() {
+            let broken = broken(header.base_offset);
+            for record in decompressor.records(&bytes[range]).map_err(&broken)? {
+                let record = record.map_err(&broken)?;
+                if record.offset >= from {
+                    visit(&record)?;
+                }
+            }
+        }
+        next = next.max(header.end_offset());
+    }
+    Ok(next)
 }
 
 struct Printer {
@@ -82,32 +161,6 @@ struct Printer {
 }
 
 impl Printer {
-    /// Prints the records in `bytes` at or after `from`, and returns the next offset to fetch.
-    fn print_batches(
-        &mut self,
-        from: Offset,
-        bytes: &Bytes,
-        decompressor: &mut Decompressor,
-    ) -> Result<Offset, CliError> {
-        let mut next = from;
-        let broken = |offset| move |source| CliError::Batch { offset, source };
-        for batch in batches(bytes) {
-            let (header, range) = batch.map_err(broken(next))?;
-            // Control batches concern replicas only.
-            if !header.is_control() {
-                let broken = broken(header.base_offset);
-                for record in decompressor.records(&bytes[range]).map_err(&broken)? {
-                    let record = record.map_err(&broken)?;
-                    if record.offset >= from {
-                        self.print(&record)?;
-                    }
-                }
-            }
-            next = next.max(header.end_offset());
-        }
-        Ok(next)
-    }
-
     fn print(&mut self, record: &Record<'_>) -> io::Result<()> {
         let value = record.value.filter(|_| self.cluster_metadata);
         let metadata = value.and_then(decode_metadata_record);

@@ -19,7 +19,7 @@ q delete color --if-offset 4
 q delete color
 q list s
 echo 'no key' | "$0" append > /dev/null; echo "[$?]"
-exec 3< <(exec timeout 60 "$0" watch col --from 0); head -n 3 <&3; kill $!
+exec 3< <(exec timeout 60 "$0" watch col --from 0); head -n 3 <&3; exec 3<&-
 q watch --from 999
 head -c 9000000 /dev/zero | q put large
 for size in 263000 8000000; do

@@ -30,5 +30,7 @@ mod recovery_point;
 mod refusals;
 mod released;
 mod start;
+mod topic_name;
+mod unix_tools;
 mod waiting;
 mod walkthroughs;

@@ -69,6 +69,10 @@ pub(in crate::cli) struct StartArgs {
     #[arg(long, value_name = "HOST:PORT", env = "QUORATE_LISTEN_PEERS")]
     #[arg(value_parser = parse_endpoint)]
     pub listen_peers: Option<Endpoint>,
+    /// Name of the log's topic, the same on all nodes and at every start [default:
+    /// __cluster_metadata]
+    #[arg(long, value_name = "NAME")]
+    pub topic: Option<String>,
     /// Set a configuration key. May be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     pub set: Vec<(String, String)>,
@@ -86,6 +90,7 @@ impl StartArgs {
             || self.join.is_some()
             || self.listen.is_some()
             || self.listen_peers.is_some()
+            || self.topic.is_some()
             || !self.set.is_empty();
         self.config.as_ref().filter(|_| !has_others)
     }
