@@ -165,7 +165,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 /// Runs this process as the leader or a follower, until the upstream connection closes.
 pub(crate) fn run_member(arguments: &MemberArguments) -> Result<(), Box<dyn Error>> {
     if let Some(cpu) = arguments.cpu {
-        quorate_ring::pin_to_cpu(cpu)?;
+        // Unlike `pin_to_cpu`, this also confines the fsync workers, as `quorate dev` does.
+        let mut only = rustix::thread::CpuSet::new();
+        only.set(cpu);
+        rustix::thread::sched_setaffinity(None, &only)?;
     }
     let sockets = member_blocking::connect(arguments.listen, &arguments.follower)?;
     let served = match arguments.engine {
