@@ -490,10 +490,11 @@ impl Raft {
             return;
         }
         // A new leader serves observers nothing yet, which must not make an empty one caught up.
+        // The first leader's own log is empty too, until its election is durable.
         let visible_end = if leader.high_watermark.is_some() {
             leader.end_for(request.replica, log_end)
         } else {
-            log_end
+            log_end.max(Offset(1))
         };
         let opens = request.session.is_some_and(|session| session.is_first());
         let may_open = opens && (is_voter || leader.observers.let_pipeline(now));

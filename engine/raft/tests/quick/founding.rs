@@ -46,7 +46,8 @@ fn elect(mut leader: Replica) -> Replica {
             });
         }
     }
-    assert!(leader.raft.role() == Role::Leader && leader.raft.has_voters_in_log());
+    assert_eq!(leader.raft.role(), Role::Leader);
+    assert!(leader.delays_victory || leader.raft.has_voters_in_log());
     leader
 }
 
@@ -195,9 +196,13 @@ fn grant_votes(node: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) {
 /// Such an observer could otherwise be added as a voter that has no record and cannot vote.
 #[test]
 fn empty_observer_is_not_caught_up_with_a_leader_that_has_no_high_watermark() {
-    let mut leader = first_leader();
-    fetch(&mut leader, key(7), at(0, 0));
-    assert_eq!(leader.raft.high_watermark(), None);
-    let description = leader.raft.describe(leader.now).expect("a leader");
-    assert_eq!(description.observers[0].last_caught_up, None);
+    for delays_victory in [false, true] {
+        let mut candidate = newcomer();
+        candidate.delays_victory = delays_victory;
+        let mut leader = elect(candidate);
+        leader.fetch(fetch_request(7, 1, at(0, 0)));
+        assert_eq!(leader.raft.high_watermark(), None);
+        let description = leader.raft.describe(leader.now).expect("a leader");
+        assert_eq!(description.observers[0].last_caught_up, None);
+    }
 }

@@ -12,6 +12,8 @@ pub struct Replica {
     pub done: Vec<Output>,
     /// Whether the disk is stalled, so that log writes are not reported as flushed.
     pub is_stalled: bool,
+    /// Whether the write that makes a won election durable stays pending.
+    pub delays_victory: bool,
 }
 
 pub fn endpoint(id: NodeId) -> Endpoint {
@@ -110,6 +112,7 @@ impl Replica {
             next_token: 1,
             done: Vec::new(),
             is_stalled: false,
+            delays_victory: false,
         };
         replica.settle(out);
         replica
@@ -145,7 +148,9 @@ impl Replica {
             let mut next = Outputs::new();
             for output in pending {
                 match output {
-                    Output::PersistElection { seq, .. } => {
+                    Output::PersistElection { seq, .. }
+                        if !self.delays_victory || self.raft.role() != Role::Leader =>
+                    {
                         self.raft.on_election_persisted(self.now, seq, &mut next);
                     }
                     Output::AppendFetched { .. }
