@@ -162,6 +162,8 @@ pub struct RaftLoop {
     observer: Observer,
     processes: Processes,
     refusals: ClusterRefusals,
+    /// Whether the last change of role made this node the leader.
+    was_leader: bool,
     open_cluster: OpenCluster,
     founding: Option<founding::Reports>,
     history_writer: Option<HistoryWriter>,
@@ -207,6 +209,7 @@ impl RaftLoop {
             observer: parts.observer,
             processes: Processes::new(parts.problems),
             refusals: ClusterRefusals::default(),
+            was_leader: false,
             open_cluster: parts.open_cluster,
             founding: None,
             history_writer,
@@ -391,9 +394,10 @@ impl RaftLoop {
     fn check_stored(&mut self, now: Now, stored: io::Result<()>) {
         self.member.replica.needs_full_turn();
         if let Err(error) = stored {
-            let dir = self.member.replica.log_dir().display();
-            let error = io::Error::new(error.kind(), format!("{dir}: {error}"));
-            self.fail(now, LoopError::ElectionState(error));
+            self.fail(
+                now,
+                LoopError::of_state_file(self.member.replica.log_dir(), error),
+            );
         }
     }
 
@@ -484,7 +488,7 @@ impl RaftLoop {
         }
         self.peer_events = events;
         if self.member.replica.raft().is_clone() {
-            self.stop_as_clone(now);
+            self.stop_as_clone(now, "the leader accepted that process");
         }
     }
 
@@ -503,8 +507,10 @@ impl RaftLoop {
 
     fn check_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
         self.report_other_cluster(now, from, response);
-        let voters = self.member.replica.raft().voters();
-        if let Some(voters) = self.refusals.on_answer(from, response, voters) {
+        let raft = self.member.replica.raft();
+        if let Some(voters) = self.refusals.on_answer(from, response, raft.voters())
+            && !cluster_refusals::is_moving(raft)
+        {
             let cluster_id = self.raft_service.cluster_id().to_owned();
             self.fail(now, LoopError::WrongCluster { cluster_id, voters });
         }

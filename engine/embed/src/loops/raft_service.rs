@@ -86,6 +86,15 @@ impl RaftService {
         &self.identity.cluster_id
     }
 
+    /// Returns whether node `id` is connected to this node, and has shown this history id.
+    pub(crate) fn has_caller(&self, id: NodeId, history: u64) -> bool {
+        self.senders.values().any(|sender| {
+            let caller = sender.process.as_ref().map(|process| process.replica.id);
+            let shown = sender.stamp.map_or(0, |stamp| stamp.history.id);
+            caller == Some(id) && shown != 0 && shown == history
+        })
+    }
+
     /// Decides who handles a request. For `Routed::Other`, the request is moved out of `request`.
     #[inline]
     pub(crate) fn route(&mut self, origin: &Origin, request: &mut ApiRequest) -> Routed {

@@ -9,7 +9,10 @@
 //! start, and also covers observers and static voters. The log has the one that the quorum has
 //! accepted, and also covers directories of releases without that file.
 //!
-//! A sole voter asks nothing. Its clone contacts no other node, and is a quorum of its own.
+//! The original may itself have moved since the copy was taken. So the node also asks the other
+//! voters for its address.
+//!
+//! A sole voter that knows no other node asks nothing, because its clone is a quorum of its own.
 
 use super::error::ServerError;
 use super::opened::Opened;
@@ -18,10 +21,11 @@ use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::write_durably;
 use quorate_config::{ServerConfig, parse_remote};
 use quorate_net::raft_wire::process_from_wire;
-use quorate_raft::{DirectoryId, Endpoint, Introduction, ReplicaKey, start_id};
+use quorate_raft::{DirectoryId, Endpoint, Introduction, NodeId, ReplicaKey, start_id};
 use quorate_replica::replica::voters_record;
 use quorate_security::ClientSecurity;
 use quorate_wire::api_versions::{ApiVersionsRequest, PeerProcess};
+use quorate_wire::describe_cluster::{DescribeClusterRequest, ENDPOINT_TYPE_CONTROLLER};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::path::Path;
 use std::sync::mpsc::channel;
@@ -29,6 +33,7 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 const ADDRESS_FILE: &str = "quorate-address";
+const CLIENT_NAME: &str = "quorate-start";
 
 /// How long a start waits for an old address that neither responds nor refuses.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,13 +53,15 @@ pub(super) fn refuse_clone(
     let own = ReplicaKey::new(config.node_id, directory_id);
     let start = start_id(opened.disk_id, 0);
     let recorded = read_address(&dir.join(ADDRESS_FILE)).map_err(failed)?;
-    for old in old_addresses(config, own, opened, recorded.as_ref()) {
-        let found = process_at(&old, security).map_err(failed)?;
-        if found.is_some_and(|process| process.shares_directory_with(own, start)) {
-            let evidence = format!("node {} still responded at {old}", own.id);
+    let old = old_addresses(config, own, opened, recorded.as_ref());
+    for (address, process) in find_processes(&old, own.id, security).map_err(failed)? {
+        if process.shares_directory_with(own, start) {
+            let evidence = format!("node {} still responded at {address}", own.id);
             return Ok(Some(clone_marker::write(&dir, &evidence)));
         }
-        tracing::info!("this node no longer responds at {old}, so it has moved");
+    }
+    for address in &old.own {
+        tracing::info!("this node no longer responds at {address}, so it has moved");
     }
     let current = &config.raft_listener().advertised;
     // A node must start on a full disk.
@@ -78,45 +85,105 @@ fn read_address(path: &Path) -> io::Result<Option<Endpoint>> {
     }
 }
 
-/// Returns the addresses at which the original of this node could run.
+/// The addresses at which a node at a new address looks for its original.
+#[derive(Default)]
+struct OldAddresses {
+    own: Vec<Endpoint>,
+    other_voters: Vec<Endpoint>,
+}
+
 fn old_addresses(
     config: &ServerConfig,
     own: ReplicaKey,
     opened: &Opened,
     recorded: Option<&Endpoint>,
-) -> Vec<Endpoint> {
+) -> OldAddresses {
     let listener = config.raft_listener();
     let newest = opened.log.voters.last();
     let record = newest.and_then(|set| voters_record(&listener.name, set));
     let logged = record.as_ref().map(|record| &record.voters);
-    if matches!(logged.unwrap_or(&config.voters).voters(), [only] if only.key.matches(own)) {
-        return Vec::new();
-    }
     let listed = logged.and_then(|voters| voters.get(own.id));
     let listed = listed.filter(|voter| voter.key.matches(own));
     let mut addresses = Vec::from_iter(recorded.cloned());
     addresses.extend(listed.map(|voter| voter.endpoint.clone()));
     addresses.retain(|address| *address != listener.advertised);
     addresses.dedup();
-    addresses
+    let voters = logged.unwrap_or(&config.voters).voters();
+    let is_own = |server: &Endpoint| *server == listener.advertised || addresses.contains(server);
+    let is_alone = matches!(voters, [only] if only.key.matches(own))
+        && config.bootstrap_servers.iter().all(is_own);
+    if is_alone || addresses.is_empty() {
+        return OldAddresses::default();
+    }
+    let others = voters
+        .iter()
+        .filter(|voter| voter.key.id != own.id && voter.endpoint.is_known());
+    OldAddresses {
+        own: addresses,
+        other_voters: others.map(|voter| voter.endpoint.clone()).collect(),
+    }
 }
 
-fn process_at(endpoint: &Endpoint, security: &ClientSecurity) -> io::Result<Option<Introduction>> {
-    let (sender, response) = channel();
-    let endpoint = endpoint.clone();
-    let security = security.clone();
-    // The thread is not joined, because the lookup of a name has no time limit.
-    thread::Builder::new()
-        .name("old-address".into())
-        .spawn(move || _ = sender.send(ask(&endpoint, &security)))?;
-    Ok(response.recv_timeout(TIMEOUT).ok().flatten())
+/// Returns the processes that respond in time at any address that node `id` has had.
+fn find_processes(
+    old: &OldAddresses,
+    id: NodeId,
+    security: &ClientSecurity,
+) -> io::Result<impl Iterator<Item = (Endpoint, Introduction)>> {
+    let (sender, responses) = channel();
+    for endpoint in old.own.iter().chain(&old.other_voters) {
+        let is_own = old.own.contains(endpoint);
+        let mut address = endpoint.clone();
+        let security = security.clone();
+        let sender = sender.clone();
+        let find = move || {
+            if !is_own {
+                address = ask_for_address(&address, id, &security)?;
+            }
+            let process = ask_for_process(&address, &security)?;
+            sender.send((address, process)).ok()
+        };
+        // The thread is not joined, because the lookup of a name has no time limit.
+        thread::Builder::new()
+            .name("old-address".into())
+            .spawn(find)?;
+    }
+    Ok(std::iter::from_fn(move || {
+        responses.recv_timeout(TIMEOUT).ok()
+    }))
 }
 
-fn ask(Endpoint { host, port }: &Endpoint, security: &ClientSecurity) -> Option<Introduction> {
-    let name = "quorate-start";
-    let mut client = BlockingClient::connect(host, *port, name, TIMEOUT, security).ok()?;
+fn connect(
+    Endpoint { host, port }: &Endpoint,
+    security: &ClientSecurity,
+) -> Option<BlockingClient> {
+    BlockingClient::connect(host, *port, CLIENT_NAME, TIMEOUT, security).ok()
+}
+
+/// Returns the address that `voter` knows for node `id`.
+fn ask_for_address(voter: &Endpoint, id: NodeId, security: &ClientSecurity) -> Option<Endpoint> {
+    let request = DescribeClusterRequest {
+        endpoint_type: ENDPOINT_TYPE_CONTROLLER,
+        ..Default::default()
+    };
+    let response = connect(voter, security)?.ask(&request.into()).ok()?;
+    let ApiResponse::DescribeCluster(cluster) = response else {
+        return None;
+    };
+    let node = cluster
+        .brokers
+        .into_iter()
+        .find(|node| node.broker_id == id)?;
+    Some(Endpoint {
+        host: node.host.into(),
+        port: node.port.try_into().ok()?,
+    })
+}
+
+fn ask_for_process(address: &Endpoint, security: &ClientSecurity) -> Option<Introduction> {
+    let mut client = connect(address, security)?;
     let request = ApiVersionsRequest {
-        client_software_name: name.to_owned(),
+        client_software_name: CLIENT_NAME.to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
         // A node introduces itself only in return. It must not take the caller for any real node.
         process: vec![PeerProcess {

@@ -78,7 +78,10 @@ fn repair(
             }
         }
         if !std::mem::replace(&mut has_waited, true) {
-            tracing::warn!("the log is damaged. The node waits for a voter that can repair it");
+            tracing::warn!(
+                "the log is damaged. The node waits for a voter that can repair it. If all voters \
+                 were copied while they ran, see \"Restore a file backup\" in docs/backup.md"
+            );
         }
         let limit = match others.has_responded() {
             true => WAIT_MAX,

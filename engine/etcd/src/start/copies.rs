@@ -155,8 +155,9 @@ async fn wait_for_leader(
         tracing::warn!(
             "the `member` directory in {} is a copy, which may lack votes and writes. This member \
              rejoins once it finds a leader of its cluster at {addresses}, or once all members \
-             run as copies. If the members have changed, update --initial-cluster. If only some \
-             copies are left, stop all members, and start the newest with --force-new-cluster",
+             run as copies at their old peer URLs. If the members have changed, update \
+             --initial-cluster. If only some copies are left, or all have new URLs, stop all \
+             members, and start the newest with --force-new-cluster",
             dir.display()
         );
         let listing = joining::listing_at(config, addresses, cluster.id).await;

@@ -97,6 +97,79 @@ fn clone_of_an_observer_is_refused() -> TestResult {
     Ok(())
 }
 
+#[test]
+fn clone_of_a_sole_voter_is_refused_if_it_knows_another_node() -> TestResult {
+    let nodes = quorum(&[1])?;
+    copy_live(&nodes, 1);
+    let mut command = command_elsewhere(&nodes, 1, ALL);
+    command.arg(format!(
+        "--set=controller.quorum.bootstrap.servers={}",
+        nodes.peer(2)
+    ));
+    assert_refused(command, &nodes.peer(1));
+    Ok(())
+}
+
+#[test]
+fn clone_is_refused_before_it_listens_even_if_its_original_has_moved() -> TestResult {
+    let mut nodes = quorum(ALL)?;
+    move_away(&mut nodes, ONE);
+    let moved_to = nodes.peer(2 + ELSEWHERE);
+    nodes.wait_for("the quorum uses the new address", || {
+        let status = get(&nodes.admin(1), "/api/status").ok()?.body;
+        status.contains(&moved_to).then_some(())
+    });
+    nodes.put("key", "moved");
+    nodes.wait_for_voters();
+    let voters = nodes.voters.replace(&nodes.peer(2), &nodes.peer(8));
+    assert_refused(nodes.command(2, &["--voters", &voters]), &moved_to);
+    Ok(())
+}
+
+#[test]
+fn voters_move_together_although_another_quorum_has_their_old_addresses() -> TestResult {
+    let mut nodes = quorum(ALL)?;
+    for &id in ALL {
+        nodes.kill(id);
+        fs::rename(nodes.dir(id), nodes.dir(id + ELSEWHERE))?;
+    }
+    ALL.iter().rev().for_each(|id| nodes.start_new(*id, &[]));
+    ALL.iter().for_each(|id| nodes.wait_for_bootstrap(*id));
+    for &id in ALL {
+        nodes.spawn(id + ELSEWHERE, command_elsewhere(&nodes, id, ALL));
+    }
+    let moved = nodes.client(1 + ELSEWHERE);
+    assert_eq!(
+        nodes.until_done(&["get", "key", "--bootstrap-server", &moved]),
+        "old"
+    );
+    Ok(())
+}
+
+#[test]
+fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> TestResult {
+    // After one election, the copy meets a leader of its own epoch, and otherwise a later one.
+    for elections in [1, 3] {
+        let mut nodes = quorum(&[1])?;
+        copy_live(&nodes, 1);
+        for id in [2, 3] {
+            let [voter, own] = [1, id].map(|place| nodes.peer(place));
+            nodes.start_with(id, &["--join", &voter, "--listen-peers", &own]);
+        }
+        nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+        for successor in &["2", "3", "2"][..elections] {
+            nodes.until_done(&["quorum", "transfer", "--to", successor]);
+        }
+        nodes.kill(1);
+        nodes.put("key", "new");
+        fs::remove_dir_all(nodes.dir(1))?;
+        fs::rename(nodes.dir(1 + ELSEWHERE), nodes.dir(1))?;
+        assert_refused(nodes.command(1, &[]), "added voters");
+        assert_eq!(nodes.get("key"), "new");
+    }
+    Ok(())
+}
+
 fn quorum(ids: &[u16]) -> TestResult<Started> {
     let mut nodes = Started::new(ids.len().try_into()?)?;
     ids.iter().rev().for_each(|id| nodes.start_new(*id, &[]));

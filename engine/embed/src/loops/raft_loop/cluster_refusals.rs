@@ -1,6 +1,6 @@
 //! Notices that this node belongs to another cluster than the voters.
 
-use quorate_raft::{ErrorCode, NodeId, Response, VoterSet, is_probe};
+use quorate_raft::{ErrorCode, NodeId, Raft, Response, VoterSet, is_probe};
 use std::collections::BTreeSet;
 
 /// Tracks which peers have rejected this node's cluster id, and whether any has accepted it.
@@ -42,6 +42,17 @@ impl ClusterRefusals {
         let refusing: BTreeSet<NodeId> = self.by.iter().filter(counts).copied().collect();
         (!self.is_taken && refusing.len() >= voters.majority()).then_some(refusing)
     }
+}
+
+/// Returns whether the log has an earlier address for this voter. The other voters may then have
+/// moved too, and another cluster may be using their logged addresses.
+pub(super) fn is_moving(raft: &Raft) -> bool {
+    let logged = raft
+        .voters()
+        .get(raft.node_id())
+        .filter(|_| raft.has_voters_in_log());
+    let addresses = logged.zip(raft.introduction());
+    addresses.is_some_and(|(logged, own)| logged.endpoint != own.endpoint)
 }
 
 #[cfg(test)]

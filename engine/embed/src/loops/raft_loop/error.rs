@@ -4,6 +4,7 @@ use quorate_raft::NodeId;
 use quorate_storage::{DirGone, DirWatch, StorageError};
 use rustix::io::Errno;
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::{fmt, io};
 
 const STATE_FILES: &str = "cannot write quorum-state, quorate-voters or quorate-history";
@@ -69,6 +70,15 @@ fn named(voters: &BTreeSet<NodeId>) -> String {
 }
 
 impl LoopError {
+    /// Creates the error for a state file in `dir`. A limit of the host keeps its error number.
+    pub(super) fn of_state_file(dir: &Path, error: io::Error) -> Self {
+        if is_host_limit(&error) {
+            return Self::ElectionState(error);
+        }
+        let text = format!("{}: {error}", dir.display());
+        Self::ElectionState(io::Error::new(error.kind(), text))
+    }
+
     /// Attributes a failed write to the removal of the log directory, if the directory is gone. A
     /// write can fail before the periodic check notices the removal.
     ///
@@ -121,7 +131,10 @@ mod tests {
                 position: 0,
                 source: errno.into(),
             });
-            for error in [of_log, LoopError::ElectionState(errno.into())] {
+            for error in [
+                of_log,
+                LoopError::of_state_file(Path::new("log"), errno.into()),
+            ] {
                 assert_eq!(error.is_hardware(), is_disk, "{error}");
                 assert_eq!(error.to_string().starts_with("the disk failed"), is_disk);
             }

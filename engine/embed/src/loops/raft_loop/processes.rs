@@ -67,12 +67,24 @@ impl RaftLoop {
     /// Marks the directory as a clone, and stops the node. The write blocks the loop, so that no
     /// other leader accepts this process before the marker is durable.
     #[cold]
-    pub(super) fn stop_as_clone(&mut self, now: Now) {
+    pub(super) fn stop_as_clone(&mut self, now: Now, evidence: &str) {
         if self.refusal.is_none() {
-            let evidence = "the leader accepted that process";
             let refusal = clone_marker::write(self.member.replica.log_dir(), evidence);
             self.member.replica.needs_full_turn();
             self.refuse_to_run(now, &refusal);
+        }
+    }
+
+    /// Stops a sole voter that was leading when `rival` turned out to lead its log. No other node
+    /// can be elected then, unless this directory is a copy from before the quorum grew.
+    pub(super) fn stop_if_outgrown(&mut self, now: Now, rival: Option<NodeId>) {
+        let raft = self.member.replica.raft();
+        let is_alone = matches!(raft.voters().voters(), [only] if only.key.id == raft.node_id());
+        let has_rival = rival.is_some_and(|id| {
+            id != raft.node_id() && self.raft_service.has_caller(id, raft.history().id)
+        });
+        if self.was_leader && is_alone && has_rival && raft.has_voters_in_log() {
+            self.stop_as_clone(now, "that process added voters, which now have a leader");
         }
     }
 

@@ -20,6 +20,9 @@ pub(super) struct WorkBuffers {
     responses: Vec<Answer>,
 }
 
+/// The conflict that the core reports if another node claims the epoch of a known leader.
+const SECOND_LEADER: &str = "a second leader in one epoch";
+
 impl RaftLoop {
     /// Executes all of the member's pending output and sends responses to the client loops.
     #[inline]
@@ -97,6 +100,8 @@ impl RaftLoop {
                 tracing::info!(?role, %epoch, leader, reason, "state changed");
                 let is_unknown = self.member.replica.raft().is_unknown_to_leader();
                 self.peers.announce_voter(is_unknown.then_some(epoch));
+                self.stop_if_outgrown(now, leader_id);
+                self.was_leader = role == quorate_raft::Role::Leader;
             }
             // Bootstrap diagnostics log the cause once, whereas conflicts would repeat endlessly.
             Work::Conflict(..) if self.member.replica.raft().is_in_founding() => {
@@ -105,6 +110,7 @@ impl RaftLoop {
             Work::Conflict(what, from) => {
                 self.observer.on_conflict(at, what, from);
                 self.report_conflict(at, what, from);
+                self.stop_if_outgrown(now, from.filter(|_| what == SECOND_LEADER));
             }
             Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
             Work::PersistElection(seq, election) => {
