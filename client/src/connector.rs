@@ -5,12 +5,20 @@ use crate::error::ClientError;
 use crate::options::ClientOptions;
 use crate::pool::Pool;
 use crate::session::Session;
+use crate::task::lock;
 use quorate_wire::{ApiKey, ListenerKind};
+use std::sync::Mutex;
 use std::time::Duration;
+use tokio::time::Instant;
+
+/// For how long connections count as scarce after a node has turned one away.
+const SCARCE_FOR: Duration = Duration::from_secs(10);
 
 pub(crate) struct Connector {
     pub(crate) discovery: Discovery,
     pub(crate) pool: Pool,
+    /// When a node last closed a new connection, as it does at its limit of connections.
+    turned_away_at: Mutex<Option<Instant>>,
 }
 
 impl Connector {
@@ -18,6 +26,7 @@ impl Connector {
         Self {
             discovery,
             pool: Pool::default(),
+            turned_away_at: Mutex::default(),
         }
     }
 
@@ -38,10 +47,23 @@ impl Connector {
         let mut session = match self.pool.take() {
             Some(session) => session,
             // The search is a large future, which would otherwise be part of every caller's.
-            None => Box::new(Box::pin(self.discovery.find_leader(limit)).await?),
+            None => Box::new(Box::pin(self.connect(limit)).await?),
         };
         session.limit = limit;
         Ok(session)
+    }
+
+    async fn connect(&self, limit: Duration) -> Result<Session, ClientError> {
+        let result = self.discovery.find_leader(limit).await;
+        if let Err(ClientError::Disconnected { .. }) = result {
+            *lock(&self.turned_away_at) = Some(Instant::now());
+        }
+        result
+    }
+
+    /// Returns whether the client should do without optional connections.
+    pub(crate) fn are_connections_scarce(&self) -> bool {
+        lock(&self.turned_away_at).is_some_and(|at| at.elapsed() < SCARCE_FOR)
     }
 
     /// Takes a session back. After a failure it is closed, and the others are closed too if the

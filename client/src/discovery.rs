@@ -286,6 +286,7 @@ impl Discovery {
             }));
         };
         let mut topic_id = cluster.topic_id;
+        let requires_id = cluster.requires_id;
         let mut leaders_log = cluster.log.clone();
         let mut successor =
             Successor::of(leader.clone(), cluster, dialer.clone(), kind, topic.clone());
@@ -300,11 +301,13 @@ impl Discovery {
                     topic = name;
                 }
                 // The address may be old.
-                let found = leader::ask(&mut transport, kind, &topic, limit).await?;
-                found.check(&leader)?;
-                view.log.check_and_merge(&found.log, &leader, false)?;
-                topic_id = found.topic_id;
-                leaders_log = found.log;
+                if requires_id {
+                    let found = leader::ask(&mut transport, kind, &topic, limit).await?;
+                    found.check(&leader)?;
+                    view.log.check_and_merge(&found.log, &leader, false)?;
+                    topic_id = found.topic_id;
+                    leaders_log = found.log;
+                }
                 Ok(transport)
             };
             transport = {
@@ -317,7 +320,7 @@ impl Discovery {
         // Until its first commit, a new quorum cannot be told from any other.
         let lacks_history =
             leaders_log.history != view.log.history && transport.serves(ApiKey::GetKey);
-        if kind == ListenerKind::Client && (leaders_log.cluster.is_empty() || lacks_history) {
+        if requires_id && (leaders_log.cluster.is_empty() || lacks_history) {
             return Err(leader::unidentified(&leader));
         }
         transport.complete_hints(limit).await?;

@@ -16,6 +16,9 @@ use std::time::Duration;
 /// One node's view of the cluster.
 pub(crate) struct Cluster {
     pub(crate) log: LogId,
+    /// Whether the leader must prove its identity. A server need not have a cluster id, and an
+    /// administrator may have to inspect a quorum that cannot agree on one.
+    pub(crate) requires_id: bool,
     pub(crate) leader_id: NodeId,
     /// The partition's Metadata error, which explains a missing leader.
     error: ErrorCode,
@@ -216,6 +219,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
     };
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
+        requires_id: response.cluster_id.is_some(),
         log: LogId {
             cluster: response.cluster_id.unwrap_or_default(),
             ..LogId::default()
@@ -243,6 +247,7 @@ fn from_cluster(
     )?;
     let nodes = response.brokers.into_iter();
     Ok(Cluster {
+        requires_id: !log.cluster.is_empty(),
         log,
         leader_id: response.controller_id,
         error: ErrorCode::NONE,

@@ -57,7 +57,9 @@ pub(crate) type WriteQueue = Queue<Append, Offset>;
 #[derive(Clone, Copy)]
 pub(crate) enum ReadClass {
     Ordinary,
-    Lock,
+    /// The small reads that an overload must not shed: those of locks and followers, and the last
+    /// one of a list.
+    Urgent,
 }
 
 pub(crate) struct Pipelines {
@@ -140,8 +142,8 @@ impl Pipelines {
     }
 
     /// Reads the offsets with which a list or a watch begins.
-    pub(crate) async fn log_offsets(&self) -> Result<GetKeyResponse, KeyError> {
-        self.get(ReadClass::Ordinary, None).await
+    pub(crate) async fn log_offsets(&self, class: ReadClass) -> Result<GetKeyResponse, KeyError> {
+        self.get(class, None).await
     }
 
     /// Returns a lower bound of the age of a lock's record at `offset`, if the leader reports ages.
@@ -155,7 +157,7 @@ impl Pipelines {
         let mut spec = FetchSpec::new(end, 0, 1);
         spec.filter.age_of = offset;
         spec.filter.prefix = Some(key.clone());
-        match self.read(ReadClass::Lock, Read::Records(spec)).await? {
+        match self.read(ReadClass::Urgent, Read::Records(spec)).await? {
             ReadResult::Records(fetched) => Ok(fetched.age),
             _ => unreachable!("a result has the kind of its read"),
         }

@@ -3,7 +3,8 @@
 use crate::key_error::KeyError;
 use crate::retry::BACKOFF_MAX;
 use std::pin::Pin;
-use tokio::time::sleep;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// A state `S` whose steps yield a `T`. A cancelled step stays here and is continued by the next
 /// call, so that a step with several requests ends however often its caller is cancelled.
@@ -35,12 +36,41 @@ impl<S, T> Resumable<S, T> {
     }
 }
 
-/// Pauses before a retry if `error` is retriable, and otherwise returns it.
-pub(crate) async fn outlast_outage(error: KeyError) -> Result<(), KeyError> {
-    if !error.is_retriable() {
-        return Err(error);
+/// Decides which errors a follower outlasts: any outage, and a refusal that passes.
+#[derive(Default)]
+pub(crate) struct Retries {
+    has_succeeded: bool,
+    refused_since: Option<Instant>,
+}
+
+impl Retries {
+    pub(crate) fn on_success(&mut self) {
+        self.has_succeeded = true;
+        self.refused_since = None;
     }
-    tracing::warn!(%error, "cannot follow the quorum: trying again");
-    sleep(BACKOFF_MAX).await;
-    Ok(())
+
+    pub(crate) fn is_refused(&self) -> bool {
+        self.refused_since.is_some()
+    }
+
+    /// Pauses before a retry, or returns `error`. A refusal of the first read is a mistake that the
+    /// caller should see at once, and a later one may last for `deadline`.
+    pub(crate) async fn back_off(
+        &mut self,
+        error: KeyError,
+        deadline: Duration,
+    ) -> Result<(), KeyError> {
+        let is_repeated_refusal = self.refused_since.is_some() && !error.is_retriable();
+        if !error.is_retriable() {
+            let since = self.refused_since.get_or_insert_with(Instant::now);
+            if !self.has_succeeded || since.elapsed() >= deadline {
+                return Err(error);
+            }
+        }
+        if !is_repeated_refusal {
+            tracing::warn!(%error, "cannot follow the quorum: trying again");
+        }
+        sleep(BACKOFF_MAX).await;
+        Ok(())
+    }
 }

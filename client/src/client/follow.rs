@@ -4,7 +4,8 @@ use super::Client;
 use crate::cursor::Cursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
-use crate::resumable::{Resumable, outlast_outage};
+use crate::pipeline::ReadClass;
+use crate::resumable::{Resumable, Retries};
 use crate::retry::BACKOFF_MIN;
 use bytes::Bytes;
 use quorate_raft::Offset;
@@ -29,6 +30,7 @@ impl Client {
             client: self.clone(),
             prefix: prefix.as_ref().to_vec(),
             cursor: None,
+            retries: Retries::default(),
         };
         FollowedKeys {
             entries: BTreeMap::new(),
@@ -46,8 +48,8 @@ impl FollowedKeys {
     /// returned. A key that was deleted meanwhile then has the last offset before that list.
     ///
     /// # Errors
-    /// Fails if the quorum refuses the reads. The next call continues without a gap. An outage is
-    /// not an error, however long it lasts.
+    /// Fails if the quorum refuses the first read, or later ones for a whole deadline. The next
+    /// call continues without a gap. An outage is not an error, however long it lasts.
     pub async fn next(&mut self) -> Result<Vec<Change>, KeyError> {
         loop {
             let step = |mut source: Source| async move {
@@ -132,18 +134,29 @@ struct Source {
     prefix: Vec<u8>,
     /// The position of the watch, or `None` if the keys must be listed.
     cursor: Option<Cursor>,
+    retries: Retries,
 }
 
 impl Source {
     async fn next(&mut self) -> Result<Update, KeyError> {
         loop {
             match self.list_or_watch().await {
-                Ok(update) => return Ok(update),
+                Ok(update) => {
+                    self.retries.on_success();
+                    return Ok(update);
+                }
                 Err(KeyError::ListAgain(_)) => {
                     self.cursor = None;
                     sleep(BACKOFF_MIN).await;
                 }
-                Err(error) => outlast_outage(error).await?,
+                Err(error) => {
+                    let deadline = self.client.connector.options().deadline;
+                    self.retries.back_off(error, deadline).await?;
+                    // A quiet watch would not show that a refusal has passed.
+                    if self.retries.is_refused() {
+                        self.cursor = None;
+                    }
+                }
             }
         }
     }
@@ -153,7 +166,10 @@ impl Source {
             let changes = poll_fn(|cx| cursor.poll_changes(cx, &self.client.connector)).await?;
             return Ok(Update::Changed(changes));
         }
-        let listing = self.client.list(&self.prefix).await?;
+        let listing = self
+            .client
+            .list_once(&self.prefix, ReadClass::Urgent)
+            .await?;
         self.cursor = Some(Cursor::of_keys(&self.prefix, listing.end, Offset(0)));
         Ok(Update::Listed(listing))
     }

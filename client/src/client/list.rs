@@ -7,7 +7,9 @@ use super::Client;
 use crate::cursor::Cursor;
 use crate::entries::{Change, Entry, Listing};
 use crate::key_error::KeyError;
+use crate::pipeline::ReadClass;
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 
 /// The time for which the leader may filter records for one Fetch, while other reads wait behind
 /// it.
@@ -25,16 +27,21 @@ impl Client {
     /// See [`Self::get`].
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, KeyError> {
         for _ in 1..LISTS_MAX {
-            match self.list_once(prefix.as_ref()).await {
+            match self.list_once(prefix.as_ref(), ReadClass::Ordinary).await {
                 Err(KeyError::ListAgain(_)) => {}
                 listed => return listed,
             }
         }
-        self.list_once(prefix.as_ref()).await
+        self.list_once(prefix.as_ref(), ReadClass::Ordinary).await
     }
 
-    async fn list_once(&self, prefix: &[u8]) -> Result<Listing, KeyError> {
-        let mut log = self.pipelines.log_offsets().await?;
+    /// Lists without starting again. An urgent list fetches on a connection of its own.
+    pub(super) async fn list_once(
+        &self,
+        prefix: &[u8],
+        class: ReadClass,
+    ) -> Result<Listing, KeyError> {
+        let mut log = self.pipelines.log_offsets(class).await?;
         let mut cursor = Cursor::of_keys(prefix, log.earliest, log.tombstones_from);
         cursor.next.max_wait_ms = SCAN_MS;
         let mut entries = BTreeMap::new();
@@ -42,7 +49,9 @@ impl Client {
         loop {
             cursor.next.filter.wanted_end = log.latest;
             while !cursor.needs_fetch() || cursor.position() < log.latest {
-                if cursor.needs_fetch() {
+                if let ReadClass::Urgent = class {
+                    poll_fn(|cx| cursor.poll_fill(cx, &self.connector)).await?;
+                } else if cursor.needs_fetch() {
                     cursor.fill(self.pipelines.fetch(cursor.next.clone()).await)?;
                 }
                 for Change { key, value, offset } in cursor.decode_changes()? {
@@ -53,7 +62,7 @@ impl Client {
                 }
             }
             let (end, epoch) = (cursor.position().max(log.end), log.leader_epoch);
-            log = self.pipelines.log_offsets().await?;
+            log = self.pipelines.log_offsets(ReadClass::Urgent).await?;
             // Another leader may have served another snapshot.
             if log.leader_epoch != epoch {
                 return Err(KeyError::ListAgain(end));

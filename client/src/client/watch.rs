@@ -6,6 +6,7 @@ use crate::connector::Connector;
 use crate::cursor::Cursor;
 use crate::entries::Change;
 use crate::key_error::KeyError;
+use crate::pipeline::ReadClass;
 use futures_core::{FusedStream, Stream};
 use quorate_raft::Offset;
 use std::fmt;
@@ -113,7 +114,7 @@ impl Client {
         prefix: impl AsRef<[u8]>,
         from: Option<Offset>,
     ) -> Result<Watch, KeyError> {
-        let end = self.pipelines.log_offsets().await?.end;
+        let end = self.pipelines.log_offsets(ReadClass::Ordinary).await?.end;
         Ok(Watch {
             connector: Arc::clone(&self.connector),
             cursor: Cursor::of_keys(prefix.as_ref(), from.unwrap_or(end), Offset(0)),

@@ -11,7 +11,7 @@
 
 use super::expiry::Expiry;
 use super::held::Lock;
-use super::keys::{Heartbeat, LockKeys, LockState};
+use super::keys::{Heartbeat, LockKeys, LockState, TTL_RANGE};
 use super::wakeup::{POLL_INTERVAL, Wait, Wakeup};
 use crate::entries::{Condition, Write};
 use crate::key_error::KeyError;
@@ -59,7 +59,7 @@ pub(super) struct Contender {
     awaited_first: Option<String>,
     /// When the oldest claim was sent that may have been stored.
     claim_sent_at: Option<Instant>,
-    /// When this contender first saw an owner, and the TTL of the last one.
+    /// When this contender first saw an owner, and the longest TTL of the owners since then.
     seen_owner: Option<(Instant, Duration)>,
     /// The number of failed conditions since the last wait.
     conflicts: u32,
@@ -145,17 +145,22 @@ impl Contender {
             return Ok(Step::Acquired(token, sent_at));
         }
         if let Some(heartbeat) = state.owners_heartbeat() {
-            let since = self
+            let (_, ttl) = self
                 .seen_owner
-                .map_or_else(Instant::now, |(since, _)| since);
-            self.seen_owner = Some((since, heartbeat.ttl));
+                .get_or_insert((Instant::now(), heartbeat.ttl));
+            *ttl = heartbeat.ttl.max(*ttl);
         }
         let place = state.place_of(&self.id);
         if let Some(predecessor) = place.and_then(|own| state.waiters().nth(own.checked_sub(1)?)) {
             return self.wait_for_waiter(&state, predecessor).await;
         }
-        if let Some(token) = state.token().filter(|_| state.heartbeat.entry.is_none()) {
-            return self.replace_deleted_heartbeat(token).await;
+        // A busy queue changes with every commit, so a further read would make the join fail.
+        if place.is_none() && self.has_queue_moved(&state) && self.try_join(&state).await? {
+            return Ok(Step::ReadAgain);
+        }
+        if state.lock.entry.is_some() && state.heartbeat.entry.is_none() {
+            let ttl = self.seen_owner.map_or(self.request.ttl, |(_, ttl)| ttl);
+            return self.replace_heartbeat(&state, ttl).await;
         }
         let for_owner = self
             .owner_expiry
@@ -175,19 +180,10 @@ impl Contender {
         state: &LockState,
         for_owner: Option<Wait>,
     ) -> Result<Step, KeyError> {
-        let first = state.waiters().next();
-        let awaited = self.awaited_first.as_deref();
-        let has_queue_moved = first.is_some() && awaited.is_some() && first != awaited;
-        let may_join = self.request.may_wait && state.waiters().count() < WAITERS_MAX;
-        if may_join && (for_owner.is_some() || has_queue_moved) {
-            match self.join(state).await {
-                Ok(()) => return Ok(Step::ReadAgain),
-                // A full log has no space for a waiter, but the contender can still wait.
-                Err(error) if error.is_policy_violation() => {}
-                Err(error) => return Err(error),
-            }
+        if for_owner.is_some() && self.try_join(state).await? {
+            return Ok(Step::ReadAgain);
         }
-        match (for_owner, first) {
+        match (for_owner, state.waiters().next()) {
             (Some(wait), _) => Ok(Step::Blocked(wait)),
             (None, Some(first)) => {
                 self.awaited_first = Some(first.to_owned());
@@ -197,7 +193,19 @@ impl Contender {
         }
     }
 
-    async fn join(&mut self, state: &LockState) -> Result<(), KeyError> {
+    /// Returns whether there are waiters, and another contender has changed their queue.
+    fn has_queue_moved(&self, state: &LockState) -> bool {
+        let Some(first) = state.waiters().next() else {
+            return false;
+        };
+        self.conflicts > 0 || self.awaited_first.as_ref().is_some_and(|id| id != first)
+    }
+
+    /// Joins the queue. Returns `false` if the call may not wait, or the queue or the log is full.
+    async fn try_join(&mut self, state: &LockState) -> Result<bool, KeyError> {
+        if !self.request.may_wait || state.waiters().count() >= WAITERS_MAX {
+            return Ok(false);
+        }
         let writes = self.keys.enqueue(state, &self.heartbeat());
         let result = self.keys.write(&writes).await;
         if matches!(result, Ok(_) | Err(KeyError::Unknown(_))) {
@@ -207,7 +215,10 @@ impl Contender {
             let sender = send_waiter_heartbeats(self.keys.clone(), heartbeat, offset, interval);
             self.heartbeats = Some(Task::spawn(sender));
         }
-        result.map(drop)
+        match result {
+            Err(error) if error.is_policy_violation() => Ok(false),
+            result => result.map(|_| true),
+        }
     }
 
     /// Waits for the waiter `id`, or removes it if it has expired.
@@ -230,25 +241,24 @@ impl Contender {
         Ok(Step::ReadAgain)
     }
 
-    /// Gives an owner whose heartbeat somebody has deleted a whole TTL to send the next one.
-    async fn replace_deleted_heartbeat(&self, token: Offset) -> Result<Step, KeyError> {
-        let ttl = self.seen_owner.map_or(self.request.ttl, |(_, ttl)| ttl);
-        let write = Heartbeat { ttl, id: "unknown" }
+    /// Writes a heartbeat for an owner whose own has been deleted or lost, so that all contenders
+    /// wait for `ttl`.
+    async fn replace_heartbeat(&self, state: &LockState, ttl: Duration) -> Result<Step, KeyError> {
+        let ttl = ttl.max(*TTL_RANGE.start());
+        let mut write = Heartbeat { ttl, id: "unknown" }
             .put(&self.keys.heartbeat)
-            .only_if(Condition::Absent)
-            .only_if(self.keys.fence(token));
+            .only_if(state.heartbeat.unchanged());
+        if let Some(token) = state.token() {
+            write = write.only_if(self.keys.fence(token));
+        }
         self.keys.write(&[write]).await?;
         Ok(Step::ReadAgain)
     }
 
     async fn claim(&mut self, state: &LockState) -> Result<Step, KeyError> {
         let keys = &self.keys;
-        if let Some(timeout) = self.time_left_to_lost_owner() {
-            return Ok(Step::Blocked(Wait::new(
-                &keys.heartbeat,
-                &state.heartbeat,
-                timeout,
-            )));
+        if let Some(ttl) = self.time_left_to_lost_owner() {
+            return self.replace_heartbeat(state, ttl).await;
         }
         if !*self.is_wanted.borrow() {
             return Ok(Step::Unwanted);
@@ -329,6 +339,6 @@ async fn back_off(conflicts: &mut u32) {
     *conflicts += 1;
     if *conflicts > 2 {
         let random = u64::from_be_bytes(quorate_security::random());
-        sleep(Duration::from_millis(random % (1 << (*conflicts).min(10)))).await;
+        sleep(Duration::from_millis(random % (1 << (*conflicts).min(8)))).await;
     }
 }

@@ -104,7 +104,7 @@ impl LockKeys {
     }
 
     pub(super) async fn get(&self, key: &[u8]) -> Result<(Lookup, Epoch), KeyError> {
-        self.registry.pipelines.lookup(ReadClass::Lock, key).await
+        self.registry.pipelines.lookup(ReadClass::Urgent, key).await
     }
 
     pub(super) async fn read(&self) -> Result<LockState, KeyError> {

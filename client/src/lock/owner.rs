@@ -4,7 +4,7 @@ use super::expiry::Expiry;
 use super::keys::{LockKeys, TTL_RANGE};
 use super::wakeup::{Wait, Wakeup};
 use crate::key_error::KeyError;
-use crate::resumable::{Resumable, outlast_outage};
+use crate::resumable::{Resumable, Retries};
 use bytes::Bytes;
 use quorate_raft::Offset;
 use std::fmt;
@@ -45,7 +45,8 @@ impl LockOwners {
     /// method is cancel safe.
     ///
     /// # Errors
-    /// Fails if the quorum refuses the reads. An outage is not an error, however long it lasts.
+    /// Fails if the quorum refuses the first read, or later ones for a whole deadline. An outage is
+    /// not an error, however long it lasts.
     pub async fn next(&mut self) -> Result<Option<LockOwner>, KeyError> {
         let step = |mut reader: OwnerReader| async move {
             let result = reader.next().await;
@@ -66,6 +67,7 @@ impl fmt::Debug for LockOwners {
 struct OwnerReader {
     keys: LockKeys,
     expiry: Expiry,
+    retries: Retries,
     has_reported: bool,
     reported: Option<LockOwner>,
 }
@@ -75,6 +77,7 @@ impl OwnerReader {
         Self {
             keys: keys.clone(),
             expiry: Expiry::default(),
+            retries: Retries::default(),
             has_reported: false,
             reported: None,
         }
@@ -92,7 +95,11 @@ impl OwnerReader {
                     self.reported.clone_from(&owner);
                     return Ok(owner);
                 }
-                Err(error) => outlast_outage(error).await?,
+                Err(error) => {
+                    self.retries
+                        .back_off(error, self.keys.registry.deadline())
+                        .await?
+                }
             }
         }
     }
@@ -113,6 +120,7 @@ impl OwnerReader {
             name: entry.value,
             token: entry.offset,
         });
+        self.retries.on_success();
         Ok((owner, wait))
     }
 }

@@ -5,12 +5,13 @@ use crate::pipeline::Pipelines;
 use crate::task::lock;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The number of waiters that can have a watch, and so a connection. Further waiters poll.
 const WATCHES_MAX: usize = 64;
@@ -18,7 +19,7 @@ const WATCHES_MAX: usize = 64;
 /// The number of different queues that the client can edit at the same time.
 const EDIT_STRIPES: usize = 256;
 
-/// The longest wait for the edits of other tasks, whose runtime may not be running.
+/// The longest wait for one edit of another task, whose runtime may not be running.
 const EDIT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct Registry {
@@ -31,6 +32,8 @@ pub(super) struct Registry {
     /// The claims that the application holds or still waits for.
     active_ids: Mutex<HashSet<String>>,
     edit_permits: Mutex<Vec<Arc<Semaphore>>>,
+    /// The number of permits that have been acquired.
+    edits: AtomicU64,
     hasher: RandomState,
 }
 
@@ -44,6 +47,7 @@ impl Registry {
             next_number: AtomicU64::new(0),
             active_ids: Mutex::default(),
             edit_permits: Mutex::default(),
+            edits: AtomicU64::new(0),
             hasher: RandomState::new(),
         }
     }
@@ -76,8 +80,18 @@ impl Registry {
             stripes.resize_with(EDIT_STRIPES, || Arc::new(Semaphore::new(1)));
             Arc::clone(&stripes[hash as usize % EDIT_STRIPES])
         };
-        let acquired = timeout(EDIT_WAIT_MAX, semaphore.acquire_owned()).await;
-        acquired.ok()?.ok()
+        let mut request = pin!(semaphore.acquire_owned());
+        let began = Instant::now();
+        loop {
+            let before = self.edits.load(Ordering::Relaxed);
+            if let Ok(permit) = timeout(EDIT_WAIT_MAX, &mut request).await {
+                self.edits.fetch_add(1, Ordering::Relaxed);
+                return permit.ok();
+            }
+            if self.edits.load(Ordering::Relaxed) == before || began.elapsed() >= self.deadline() {
+                return None;
+            }
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use super::registry::Registry;
 use crate::cursor::Cursor;
 use crate::entries::{Change, Lookup};
 use crate::key_error::KeyError;
+use crate::pipeline::ReadClass;
 use bytes::Bytes;
 use quorate_raft::Offset;
 use std::future::poll_fn;
@@ -70,16 +71,32 @@ impl Wakeup {
     }
 
     async fn watch_or_pause(&mut self, wait: &Wait) {
-        if self.permit.is_none() {
-            let Ok(permit) = timeout(POLL_INTERVAL, &mut self.permit_request).await else {
+        while self.permit.is_none() {
+            if let Ok(permit) = timeout(POLL_INTERVAL, &mut self.permit_request).await {
+                self.permit = Some(permit.expect("the semaphore is never closed"));
+            } else if !self.is_unchanged(wait).await {
                 return;
-            };
-            self.permit = Some(permit.expect("the semaphore is never closed"));
+            }
         }
-        if self.watch(wait).await.is_err() {
-            self.watch = None;
-            sleep(POLL_INTERVAL).await;
+        // The reads and writes of the lock need a connection more than its watch does.
+        while !self.registry.connector.are_connections_scarce() {
+            match timeout(POLL_INTERVAL, self.watch(wait)).await {
+                Ok(Ok(())) => return,
+                Ok(Err(_)) => break,
+                Err(_) => {}
+            }
         }
+        self.watch = None;
+        sleep(POLL_INTERVAL).await;
+    }
+
+    async fn is_unchanged(&self, wait: &Wait) -> bool {
+        let result = self
+            .registry
+            .pipelines
+            .lookup(ReadClass::Urgent, &wait.key)
+            .await;
+        result.is_ok_and(|(found, _)| found.entry.map(|entry| entry.value) == wait.value)
     }
 
     async fn watch(&mut self, wait: &Wait) -> Result<(), KeyError> {

@@ -3,7 +3,7 @@
 use super::client_locks::wait_for_waiters;
 use crate::common::keys::{client_of, restore, set_policy, with_conditions};
 use crate::common::{TestResult, WAIT_LIMIT, fixed_voter, run, s, scratch_dir, voter};
-use quorate_client::{KeyError, Lock};
+use quorate_client::{KeyError, Lock, Write};
 use quorate_testbed::Voters;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -47,11 +47,17 @@ impl OwnerAndWaiter {
 async fn owner_and_waiter_continue_after_conditions_were_off_for_a_ttl() -> TestResult {
     let voter = voter().start()?;
     let users = OwnerAndWaiter::start(&voter).await?;
+    let client = client_of(&voter).await?;
+    let mut config = client.follow("config/");
+    config.next().await?;
+    let follower = tokio::spawn(async move { config.next().await });
     set_policy(&voter, &["conditions=off"]).expect_success();
     users.outlast_ttl().await?;
     let refused = client_of(&voter).await?.lock("job", "new", TTL).await;
     assert!(!refused.expect_err("no conditions").is_retriable());
     set_policy(&voter, &["conditions=on"]).expect_success();
+    client.put("config/color", "").await?;
+    assert_eq!(timeout(WAIT_LIMIT, follower).await???.len(), 1);
     users.assert_owner_continues().await
 }
 
@@ -91,6 +97,11 @@ async fn deleting_the_heartbeat_of_a_long_held_lock_lets_no_waiter_in() -> TestR
 #[tokio::test(flavor = "multi_thread")]
 async fn waiter_outwaits_an_owner_whose_claim_a_restore_has_lost() -> TestResult {
     let mut voter = with_conditions(fixed_voter().start()?);
+    let earlier_owner = [
+        Write::put("job/lock", "dead"),
+        Write::put("job/heartbeat", "100 a"),
+    ];
+    client_of(&voter).await?.write(&earlier_owner).await?;
     let dir = scratch_dir();
     let backup = dir.path().join("backup");
     let save = voter.client(&["snapshot", "save", &backup.to_string_lossy()]);
@@ -101,5 +112,20 @@ async fn waiter_outwaits_an_owner_whose_claim_a_restore_has_lost() -> TestResult
     let next = timeout(WAIT_LIMIT, users.waiter).await???;
     assert!(began.elapsed() >= TTL && next.token() > users.lock.token());
     assert!(!timeout(WAIT_LIMIT, users.lock.regained()).await?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiters_that_outnumber_the_nodes_connections_all_get_the_lock() -> TestResult {
+    let voter = voter().setting("quorate.connections.max=8").start()?;
+    let client = client_of(&voter).await?;
+    let mut waiters = tokio::task::JoinSet::new();
+    for _ in 0..16 {
+        let client = client.clone();
+        waiters.spawn(async move { client.lock("job", "", s(600)).await?.release().await });
+    }
+    for released in timeout(WAIT_LIMIT, waiters.join_all()).await? {
+        released?;
+    }
     Ok(())
 }

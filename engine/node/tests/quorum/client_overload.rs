@@ -30,6 +30,7 @@ async fn overloaded_client_keeps_completing_reads_and_locks() -> TestResult {
         gets.push(tokio::spawn(async move { client.get("large").await }));
     }
     assert!(client.try_lock("job", "", s(600)).await?.is_some());
+    assert_eq!(client.follow("large").next().await?.len(), 1);
     let mut served = 0;
     // In the order of arrival, only the first 135 gets could meet their deadlines.
     for get in gets.split_off(200) {

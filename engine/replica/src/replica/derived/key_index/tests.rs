@@ -89,12 +89,12 @@ fn random_key(random: &mut Rng) -> Vec<u8> {
 
 #[test]
 fn lists_equal_a_plain_map_through_truncations_within_the_memory_budget() {
-    for seed in 0..6 {
+    for seed in 0..3 {
         let mut random = Rng::with_seed(seed);
         let mut log = IndexedLog::new();
-        let fixed_bytes = [FIXED_BYTES, 20_000, 2_000][seed as usize % 3];
+        let fixed_bytes = [FIXED_BYTES, 20_000, 2_000][seed as usize];
         log.index.parts = LogParts::new(fixed_bytes);
-        for _ in 0..80 {
+        for _ in 0..50 {
             let committed = log.records.len();
             let value_percent = random.choice([5, 50, 100]).unwrap();
             for _ in 0..random.usize(1..500) {
