@@ -10,6 +10,9 @@ use std::path::Path;
 /// The line above the settings. What follows it does not count as an edit of the generated file.
 const HEADING: &str = "# The settings of --set and --topic.";
 
+/// The beginnings of the keys that `quorate quorum policy` changes.
+const POLICY_KEYS: [&str; 4] = ["cleanup.", "retention.", "delete.", "conditions"];
+
 /// A configuration key with its value.
 pub(super) type Setting = (String, String);
 
@@ -28,6 +31,12 @@ pub(super) fn merge(path: &Path, text: &str, settings: &[Setting]) -> Result<Str
     let earlier = entries(earlier).flatten();
     let mut merged: BTreeMap<_, _> = earlier.map(|entry| (entry.key, entry.value)).collect();
     for (key, value) in settings {
+        if POLICY_KEYS.iter().any(|start| key.starts_with(start)) {
+            return Err(refuse(format!(
+                "{key} is a setting of the log. Start the quorum, and run: quorate quorum policy \
+                 --set {key}={value}"
+            )));
+        }
         if settings
             .iter()
             .any(|other| other.0 == *key && other.1 != *value)

@@ -542,6 +542,7 @@ pub(super) struct TailArgs {
     pub from: Option<i64>,
     /// Begin with the last N records
     #[arg(long, short = 'n', value_name = "N", conflicts_with = "from")]
+    #[arg(value_parser = record_count)]
     pub lines: Option<usize>,
     /// Wait for new records at the end of the log
     #[arg(long, short)]
@@ -656,4 +657,10 @@ fn node_id(text: &str) -> Result<NodeId, String> {
         Ok(id @ 0..) => Ok(id),
         _ => Err(format!("a node id is a number in 0..={}", NodeId::MAX)),
     }
+}
+
+/// Parses the argument of `tail -n`. With a plus sign, Unix's `tail` would count from the start.
+fn record_count(text: &str) -> Result<usize, &'static str> {
+    let count = text.parse().ok().filter(|_| !text.starts_with('+'));
+    count.ok_or("give a number without a sign, or an offset with --from")
 }
