@@ -364,6 +364,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateLogLinesDropped",instance="bad"}', value: 1}
 
+  - name: QuorateRestartsOften
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{instance="bad"}', values: 0+60x60}
+      - {series: 'quorate_build_info{instance="bad"}', values: 1x60}
+      - {series: 'process_start_time_seconds{instance="good"}', values: 0x35 60 120x24}
+      - {series: 'quorate_build_info{instance="good"}', values: 1x60}
+      - {series: 'process_start_time_seconds{instance="other"}', values: 0+60x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateRestartsOften",instance="bad"}', value: 1}
+
   - name: QuorateRequestsRefused
     interval: 1m
     input_series:

@@ -268,6 +268,17 @@ groups:
             The process that reads the node's standard error is too slow, and the node does not wait
             for it. Check that reader.
 
+      - alert: QuorateRestartsOften
+        expr: |
+          changes(process_start_time_seconds[10m]) > 4
+            and on (job, instance) last_over_time(quorate_build_info[10m])
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in ten minutes."
+          description: >-
+            The node may be in a crash loop. The last line before each start in its log names the
+            cause, unless the kernel has killed the process for lack of memory.
+
   - name: quorate-clients
     rules:
       - alert: QuorateRequestsRefused

@@ -220,3 +220,20 @@ fn a_lost_majority_is_named_first_but_the_loss_of_one_voter_is_not() -> TestResu
     });
     Ok(())
 }
+
+#[test]
+fn voters_that_return_with_empty_disks_do_not_hide_a_lost_majority() -> TestResult {
+    let mut voters = fault_voters(3).start()?;
+    for id in [2, 3] {
+        voters.kill(id)?;
+    }
+    for id in [2, 3] {
+        std::fs::remove_dir_all(voters.data_dir(id))?;
+        voters.start(id)?;
+    }
+    wait_for("the survivor reaches both nodes, but no majority", || {
+        let (_, body) = readiness(&voters, 1);
+        (body.starts_with("[-]majority") && !body.contains("[!]unreachable")).then_some(())
+    });
+    Ok(())
+}

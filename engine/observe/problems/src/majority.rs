@@ -49,7 +49,9 @@ impl LostMajority {
                 problem.kind == ProblemKind::Unreachable
                     && Some(&problem.address) == address.as_ref()
             };
-            *id != raft.node_id() && problems.iter().any(concerns_voter)
+            // A node that has returned with an empty disk is not the voter.
+            let is_gone = problems.iter().any(concerns_voter) || raft.is_other_directory_at(*id);
+            *id != raft.node_id() && is_gone
         };
         let voters = raft.voters().voters();
         let ids = voters.iter().map(|voter| voter.key.id);

@@ -7,6 +7,7 @@
 
 use super::http::{self, HEAD_BYTES_MAX, Parsed, Request, Response};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Resource, getrlimit};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
@@ -164,7 +165,7 @@ impl Connections {
             if stream.set_nonblocking(true).is_err() {
                 continue;
             }
-            if self.open.len() >= CONNECTIONS_MAX {
+            if self.open.len() >= connections_max() {
                 self.open.remove(self.eviction_candidate());
             }
             let mut connection = Connection {
@@ -258,6 +259,12 @@ impl Connection {
         }
         Ok(())
     }
+}
+
+/// Returns the limit of connections, which must not use up the descriptors that the log needs.
+fn connections_max() -> usize {
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    (descriptors / 16).clamp(4, CONNECTIONS_MAX as u64) as usize
 }
 
 #[cfg(test)]

@@ -214,7 +214,7 @@ impl Write for LineWriter {
 /// never block on standard error.
 ///
 /// # Panics
-/// Panics if the writer thread cannot be spawned or logging was already started.
+/// Panics if logging was already started.
 pub fn start(filter: EnvFilter, format: Format, through_queue: bool) {
     let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -225,10 +225,11 @@ pub fn start(filter: EnvFilter, format: Format, through_queue: bool) {
         Format::Json => subscriber.json().flatten_event(false).init(),
     }
     if through_queue {
-        let queue = QUEUE.get_or_init(Queue::new);
         let thread = thread::Builder::new().name("logging".into());
-        let spawned = thread.spawn(move || queue.run(format));
-        spawned.expect("a process can start its first thread");
+        // At a limit of threads, the node's start fails next, and writes its reason directly.
+        if thread.spawn(move || QUEUE.wait().run(format)).is_ok() {
+            QUEUE.get_or_init(Queue::new);
+        }
     }
 }
 

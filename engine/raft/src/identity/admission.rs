@@ -465,7 +465,9 @@ impl Raft {
 
     /// Returns whether the process at the address of `voter` has a different directory id than the
     /// log lists.
-    pub(crate) fn is_other_directory_at(&self, voter: NodeId) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_other_directory_at(&self, voter: NodeId) -> bool {
         let identities = self
             .identities
             .as_ref()
