@@ -14,6 +14,10 @@ use std::time::Duration;
 /// The shortest time between two samples. Shares of time are measured from the older of two.
 const SAMPLE_INTERVAL_MS: u64 = 5000;
 
+/// The unit of CPU time in `/proc`, which is part of the ABI of x86-64 and arm64. Asking rustix for
+/// it would crash under valgrind, because rustix then reads the vDSO, which valgrind unmaps.
+const TICKS_PER_SECOND: u64 = 100;
+
 /// The threads of a node's event loops.
 #[derive(Debug, Default)]
 pub struct Loops(Mutex<Vec<LoopThread>>);
@@ -158,7 +162,7 @@ impl Usage {
     fn read(dir: &Path) -> Option<Self> {
         let stat = fs::read_to_string(dir.join("stat")).ok()?;
         let schedstat = fs::read_to_string(dir.join("schedstat")).unwrap_or_default();
-        Self::parse(&stat, &schedstat, rustix::param::clock_ticks_per_second())
+        Self::parse(&stat, &schedstat, TICKS_PER_SECOND)
     }
 
     /// Parses a thread's statistics. In `stat`, fields 14 and 15 are the user and system time in
