@@ -66,7 +66,9 @@ impl Discovery {
             connect.as_mut().poll(cx)
         });
         match outcome.await {
-            Err(error @ ClientError::Connect { .. }) if error.is_retriable() => {
+            Err(error @ (ClientError::Connect { .. } | ClientError::Server { .. }))
+                if error.is_retriable() =>
+            {
                 search.on_failure(&error);
                 Err(explain().await.unwrap_or(error))
             }

@@ -509,7 +509,7 @@ impl RaftLoop {
         self.report_other_cluster(now, from, response);
         let raft = self.member.replica.raft();
         if let Some(voters) = self.refusals.on_answer(from, response, raft.voters())
-            && !cluster_refusals::is_moving(raft)
+            && !self.refusals.may_have_old_addresses(raft)
         {
             let cluster_id = self.raft_service.cluster_id().to_owned();
             self.fail(now, LoopError::WrongCluster { cluster_id, voters });

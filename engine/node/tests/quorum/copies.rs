@@ -148,14 +148,16 @@ fn voters_move_together_although_another_quorum_has_their_old_addresses() -> Tes
 
 #[test]
 fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> TestResult {
-    // After one election, the copy meets a leader of its own epoch, and otherwise a later one.
-    for elections in [1, 3] {
+    // The copy meets a leader of its own epoch, of a later one and of an earlier one.
+    for (elections, earlier_starts, restarts) in
+        [(1, 0, false), (3, 0, false), (1, 3, false), (1, 3, true)]
+    {
         let mut nodes = quorum(&[1])?;
         copy_live(&nodes, 1);
-        for id in [2, 3] {
-            let [voter, own] = [1, id].map(|place| nodes.peer(place));
-            nodes.start_with(id, &["--join", &voter, "--listen-peers", &own]);
+        for _ in 0..earlier_starts {
+            assert_serves_separately(&mut nodes, 1);
         }
+        join_two(&mut nodes);
         nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
         for successor in &["2", "3", "2"][..elections] {
             nodes.until_done(&["quorum", "transfer", "--to", successor]);
@@ -164,10 +166,26 @@ fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> Tes
         nodes.put("key", "new");
         fs::remove_dir_all(nodes.dir(1))?;
         fs::rename(nodes.dir(1 + ELSEWHERE), nodes.dir(1))?;
+        if restarts {
+            nodes.kill(2);
+            nodes.kill(3);
+            join_two(&mut nodes);
+        }
         assert_refused(nodes.command(1, &[]), "added voters");
-        assert_eq!(nodes.get("key"), "new");
+        // After a restart the copy stops only when the second voter calls. The first voter may
+        // have truncated its log by then.
+        if !restarts {
+            assert_eq!(nodes.get("key"), "new");
+        }
     }
     Ok(())
+}
+
+fn join_two(nodes: &mut Started) {
+    for id in [2, 3] {
+        let [voter, own] = [1, id].map(|place| nodes.peer(place));
+        nodes.start_with(id, &["--join", &voter, "--listen-peers", &own]);
+    }
 }
 
 fn quorum(ids: &[u16]) -> TestResult<Started> {

@@ -147,8 +147,11 @@ fn assert_only_raft_runs_on(voter: &Voters, cpu: usize) -> TestResult {
     Ok(())
 }
 
-/// Returns the name and the id of each thread that may run on `cpu`.
-fn threads_on(voter: &Voters, cpu: usize) -> Result<Vec<(String, Option<Pid>)>, Box<dyn Error>> {
+/// The name and the id of a thread.
+type Thread = (String, Option<Pid>);
+
+/// Returns each thread that may run on `cpu`.
+fn threads_on(voter: &Voters, cpu: usize) -> Result<Vec<Thread>, Box<dyn Error>> {
     let mut on_it = Vec::new();
     for task in fs::read_dir(format!("/proc/{}/task", voter.process(1).expect("it runs")))? {
         let task = task?;

@@ -201,6 +201,11 @@ fn empty_observer_is_not_caught_up_with_a_leader_that_has_no_high_watermark() {
         candidate.delays_victory = delays_victory;
         let mut leader = elect(candidate);
         leader.fetch(fetch_request(7, 1, at(0, 0)));
+        for output in std::mem::take(&mut leader.done) {
+            if let Output::PersistElection { seq, .. } = output {
+                leader.act(|raft, now, out| raft.on_election_persisted(now, seq, out));
+            }
+        }
         assert_eq!(leader.raft.high_watermark(), None);
         let description = leader.raft.describe(leader.now).expect("a leader");
         assert_eq!(description.observers[0].last_caught_up, None);

@@ -11,6 +11,16 @@ pub(super) struct ClusterRefusals {
 }
 
 impl ClusterRefusals {
+    /// Returns whether the voters may have moved and left their logged addresses to another
+    /// cluster. A voter has then moved itself, and an observer has new bootstrap servers.
+    pub(super) fn may_have_old_addresses(&self, raft: &Raft) -> bool {
+        let is_moving = match raft.voters().get(raft.node_id()).zip(raft.introduction()) {
+            Some((logged, own)) => logged.endpoint != own.endpoint,
+            None => self.by.iter().all(|id| *id >= 0),
+        };
+        is_moving && raft.has_voters_in_log()
+    }
+
     /// Records a response. Returns the peers that rejected the cluster id if they form a majority
     /// of `voters` and no peer has ever accepted it.
     ///
@@ -42,17 +52,6 @@ impl ClusterRefusals {
         let refusing: BTreeSet<NodeId> = self.by.iter().filter(counts).copied().collect();
         (!self.is_taken && refusing.len() >= voters.majority()).then_some(refusing)
     }
-}
-
-/// Returns whether the log has an earlier address for this voter. The other voters may then have
-/// moved too, and another cluster may be using their logged addresses.
-pub(super) fn is_moving(raft: &Raft) -> bool {
-    let logged = raft
-        .voters()
-        .get(raft.node_id())
-        .filter(|_| raft.has_voters_in_log());
-    let addresses = logged.zip(raft.introduction());
-    addresses.is_some_and(|(logged, own)| logged.endpoint != own.endpoint)
 }
 
 #[cfg(test)]

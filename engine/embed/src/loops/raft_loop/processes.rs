@@ -40,6 +40,8 @@ pub(super) struct Processes {
     locked: Vec<NodeId>,
     /// A fault of this node's own listener, which lasts as long as the process.
     own_fault: Option<Problem>,
+    /// By the offset at which its log diverges, the first node that is a voter only in that log.
+    unknown_voters: std::collections::BTreeMap<quorate_raft::Offset, NodeId>,
     pub(super) problems: Problems,
 }
 
@@ -48,6 +50,7 @@ impl Processes {
         Self {
             reported_to: Instant(0),
             refused: Vec::new(),
+            unknown_voters: Default::default(),
             voters: Vec::new(),
             unreached: Default::default(),
             locked: Vec::new(),
@@ -75,8 +78,41 @@ impl RaftLoop {
         }
     }
 
-    /// Stops a sole voter that was leading when `rival` turned out to lead its log. No other node
-    /// can be elected then, unless this directory is a copy from before the quorum grew.
+    /// Checks whether a node that acts as a voter knows of commits that this log lacks.
+    #[inline]
+    pub(super) fn check_fetching_voter(&mut self, now: Now, fetch: &quorate_raft::FetchRequest) {
+        let raft = self.member.replica.raft();
+        // An observer, which asks for its lag, may be ahead of a sole voter that was rolled back.
+        if fetch.last_fetched_epoch >= raft.epoch() || fetch.wants_lag {
+            return;
+        }
+        let mut epochs = raft.epochs().iter();
+        let next = epochs.find(|one| one.epoch > fetch.last_fetched_epoch);
+        let Some(own_end) = next
+            .map(|next| next.start_offset)
+            .filter(|end| *end < fetch.fetch_offset)
+        else {
+            return;
+        };
+        let id = fetch.replica.id;
+        let mut is_proven = Some(own_end) < fetch.high_watermark;
+        // A restarted voter reports no commit. A crash can lose the record that added one voter,
+        // but a second one is added only after that record is committed.
+        if let Some(record) = raft.voters_record()
+            && record.offset < own_end
+            && record.voters.get(id).is_none()
+            && self.raft_service.has_caller(id, raft.history().id)
+        {
+            let first = self.processes.unknown_voters.entry(own_end).or_insert(id);
+            is_proven |= *first != id;
+        }
+        if is_proven {
+            self.stop_if_outgrown(now, Some(id));
+        }
+    }
+
+    /// Stops a sole voter that was leading when `rival` turned out to lead its log, or to have
+    /// committed without it. That is possible only if this directory predates the other voters.
     pub(super) fn stop_if_outgrown(&mut self, now: Now, rival: Option<NodeId>) {
         let raft = self.member.replica.raft();
         let is_alone = matches!(raft.voters().voters(), [only] if only.key.id == raft.node_id());
@@ -84,7 +120,10 @@ impl RaftLoop {
             id != raft.node_id() && self.raft_service.has_caller(id, raft.history().id)
         });
         if self.was_leader && is_alone && has_rival && raft.has_voters_in_log() {
-            self.stop_as_clone(now, "that process added voters, which now have a leader");
+            self.stop_as_clone(
+                now,
+                "that process added voters, which have continued the log",
+            );
         }
     }
 
