@@ -149,9 +149,7 @@ fn voters_move_together_although_another_quorum_has_their_old_addresses() -> Tes
 #[test]
 fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> TestResult {
     // The copy meets a leader of its own epoch, of a later one and of an earlier one.
-    for (elections, earlier_starts, restarts) in
-        [(1, 0, false), (3, 0, false), (1, 3, false), (1, 3, true)]
-    {
+    for (elections, earlier_starts) in [(1, 0), (3, 0), (1, 3)] {
         let mut nodes = quorum(&[1])?;
         copy_live(&nodes, 1);
         for _ in 0..earlier_starts {
@@ -166,17 +164,8 @@ fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> Tes
         nodes.put("key", "new");
         fs::remove_dir_all(nodes.dir(1))?;
         fs::rename(nodes.dir(1 + ELSEWHERE), nodes.dir(1))?;
-        if restarts {
-            nodes.kill(2);
-            nodes.kill(3);
-            join_two(&mut nodes);
-        }
         assert_refused(nodes.command(1, &[]), "added voters");
-        // After a restart the copy stops only when the second voter calls. The first voter may
-        // have truncated its log by then.
-        if !restarts {
-            assert_eq!(nodes.get("key"), "new");
-        }
+        assert_eq!(nodes.get("key"), "new");
     }
     Ok(())
 }

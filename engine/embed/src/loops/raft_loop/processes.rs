@@ -40,8 +40,6 @@ pub(super) struct Processes {
     locked: Vec<NodeId>,
     /// A fault of this node's own listener, which lasts as long as the process.
     own_fault: Option<Problem>,
-    /// By the offset at which its log diverges, the first node that is a voter only in that log.
-    unknown_voters: std::collections::BTreeMap<quorate_raft::Offset, NodeId>,
     pub(super) problems: Problems,
 }
 
@@ -50,7 +48,6 @@ impl Processes {
         Self {
             reported_to: Instant(0),
             refused: Vec::new(),
-            unknown_voters: Default::default(),
             voters: Vec::new(),
             unreached: Default::default(),
             locked: Vec::new(),
@@ -88,26 +85,9 @@ impl RaftLoop {
         }
         let mut epochs = raft.epochs().iter();
         let next = epochs.find(|one| one.epoch > fetch.last_fetched_epoch);
-        let Some(own_end) = next
-            .map(|next| next.start_offset)
-            .filter(|end| *end < fetch.fetch_offset)
-        else {
-            return;
-        };
-        let id = fetch.replica.id;
-        let mut is_proven = Some(own_end) < fetch.high_watermark;
-        // A restarted voter reports no commit. A crash can lose the record that added one voter,
-        // but a second one is added only after that record is committed.
-        if let Some(record) = raft.voters_record()
-            && record.offset < own_end
-            && record.voters.get(id).is_none()
-            && self.raft_service.has_caller(id, raft.history().id)
-        {
-            let first = self.processes.unknown_voters.entry(own_end).or_insert(id);
-            is_proven |= *first != id;
-        }
-        if is_proven {
-            self.stop_if_outgrown(now, Some(id));
+        let held_commits = fetch.high_watermark.min(Some(fetch.fetch_offset));
+        if next.is_some_and(|next| Some(next.start_offset) < held_commits) {
+            self.stop_if_outgrown(now, Some(fetch.replica.id));
         }
     }
 
