@@ -8,7 +8,7 @@ use super::{
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Kafka's error code for an offset that the log does not have.
@@ -65,45 +65,62 @@ fn follow(consumer: &BaseConsumer, until: &AtomicI64, stop: &AtomicBool) -> Vec<
 /// A background client that polls the high watermark, with ListOffsets through librdkafka and with
 /// a raw Fetch to each voter. It panics if the high watermark decreases, or does not cover a record
 /// that was acknowledged before the request.
-pub struct Watermarks(Background<(i64, u64)>);
+pub struct Watermarks {
+    poller: Background<i64>,
+    answers: Arc<AtomicU64>,
+}
 
 impl Watermarks {
     /// Starts polling. `newest_acked` must return the highest offset acknowledged so far.
     pub fn start(bootstrap: &str, newest_acked: impl Fn() -> i64 + Send + 'static) -> Self {
         let bootstrap = bootstrap.to_owned();
-        Self(Background::start(move |stop| {
-            watch(&bootstrap, &newest_acked, stop)
-        }))
+        let answers = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&answers);
+        let poller =
+            Background::start(move |stop| watch(&bootstrap, &newest_acked, &counter, stop));
+        Self { poller, answers }
+    }
+
+    /// Waits until `total` responses have been checked since the start.
+    pub fn wait_for_answers(&self, total: u64) {
+        let has_enough = || (self.answers.load(Ordering::Relaxed) >= total).then_some(());
+        quorate_testbed::poll_until(WAIT_LIMIT, has_enough)
+            .expect("the leader reports its high watermark");
     }
 
     /// Stops polling, and returns the last high watermark and the number of responses.
     pub fn finish(self) -> (i64, u64) {
-        self.0.stop();
-        self.0.join()
+        self.poller.stop();
+        (self.poller.join(), self.answers.load(Ordering::Relaxed))
     }
 }
 
-fn watch(bootstrap: &str, newest_acked: &dyn Fn() -> i64, stop: &AtomicBool) -> (i64, u64) {
+fn watch(
+    bootstrap: &str,
+    newest_acked: &dyn Fn() -> i64,
+    answers: &AtomicU64,
+    stop: &AtomicBool,
+) -> i64 {
     let consumer: BaseConsumer = client_config(bootstrap).create().expect("a consumer");
     let mut probes: Vec<Probe> = bootstrap.split(',').map(Probe::new).collect();
-    let (mut last, mut answers) = (0, 0);
+    let mut last = 0;
     while !stop.load(Ordering::Acquire) {
         for probe in &mut probes {
             let acked = newest_acked();
             if let Some(found) = probe.high_watermark(last) {
                 saw(&mut last, acked, found, "Fetch");
-                answers += 1;
+                answers.fetch_add(1, Ordering::Relaxed);
             }
         }
         let acked = newest_acked();
         // The request fails while there is no leader.
         if let Ok((_, found)) = consumer.fetch_watermarks(TOPIC, 0, Duration::from_millis(500)) {
             saw(&mut last, acked, found, "ListOffsets");
-            answers += 1;
+            answers.fetch_add(1, Ordering::Relaxed);
         }
         pause(Duration::from_millis(5));
     }
-    (last, answers)
+    last
 }
 
 fn saw(last: &mut i64, acked: i64, found: i64, by: &str) {

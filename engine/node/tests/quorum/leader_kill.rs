@@ -8,7 +8,9 @@ use crate::common::{
 use std::time::Duration;
 
 /// The number of times that the leader is killed.
-const KILLS: usize = 20;
+const KILLS: u64 = 20;
+/// The average number of high watermarks to check for each kill.
+const WATERMARKS_PER_KILL: u64 = 51;
 /// How long the followers are paused before every second kill.
 const ALONE: Duration = Duration::from_millis(40);
 /// The number of acknowledgements to wait for between two kills. It covers the requests that were
@@ -36,6 +38,7 @@ fn nothing_acknowledged_is_lost_when_the_leader_is_killed_twenty_times() -> Test
         assert_ne!(new.leader_id, killed, "a dead leader");
         load.wait_for_acks(ACKS_BETWEEN);
         voters.restart(killed)?;
+        watermarks.wait_for_answers(kill * WATERMARKS_PER_KILL);
         eprintln!(
             "kill {kill}: voter {killed} of epoch {}, then voter {} of epoch {}; {} acknowledged",
             old.leader_epoch,
