@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// For how long connections count as scarce after a node has turned one away.
+/// How long the client avoids optional connections after a node has closed a new connection.
 const SCARCE_FOR: Duration = Duration::from_secs(10);
 
 pub(crate) struct Connector {
