@@ -6,7 +6,10 @@ use crate::common::{assert_has, pause};
 use crate::judges::built;
 use quorate_testbed::{FailureDetection, Process};
 use std::fs::File;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
+
+/// The parts that mark the validator's verdicts, and the calls that explain a failure.
+const SHOWN: [&str; 3] = ["committed requests", ": linearizable ", "call: "];
 
 fn passes(kind: &str) {
     let (program, mut members) = (
@@ -49,7 +52,7 @@ fn passes(kind: &str) {
     let log = members.tool_log("judge");
     let verdicts: String = log
         .split_inclusive('\n')
-        .filter(|line| line.contains(": linearizable ") || line.contains("committed requests"))
+        .filter(|line| SHOWN.iter().any(|sign| line.contains(sign)))
         .collect();
     println!("{verdicts}");
     assert!(verdicts.split(' ').next().unwrap().parse::<u32>().unwrap() > 500);
@@ -71,4 +74,19 @@ fn puts_deletes_and_leases_pass_and_a_dropped_event_fails() {
 #[test]
 fn the_traffic_of_kubernetes_passes_and_a_dropped_event_fails() {
     passes("kubernetes");
+}
+
+#[test]
+fn resolving_failed_writes_keeps_a_correct_history_linearizable() {
+    let status = Command::new("go")
+        .args([
+            "test",
+            "-mod=readonly",
+            "-buildvcs=false",
+            "-vet=off",
+            "./robustness",
+        ])
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/judges/go"))
+        .status();
+    assert!(status.unwrap().success());
 }

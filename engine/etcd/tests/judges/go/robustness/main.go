@@ -92,12 +92,15 @@ func main() {
 		fmt.Println("as seen: linearizable Failure:", stale)
 		return
 	}
-	resolveFailedWrites(reports, requests)
+	requests = resolveFailedWrites(reports, requests)
 	judge := func(name string) {
 		config := validate.Config{ExpectRevisionUnique: kind.ExpectUniqueRevision()}
 		result := validate.ValidateAndReturnVisualize(logger, config, reports, requests, 3*time.Minute)
 		fmt.Printf("%s: linearizable %s, serializable %s, watch %s %s\n", name,
 			result.Linearization.Status, result.Serializable.Status, result.Watch.Status, result.Watch.Message)
+		if result.Linearization.Error() != nil {
+			explain(result.Linearization, reports)
+		}
 	}
 	judge("as seen")
 	dropEvent(reports)

@@ -16,8 +16,8 @@ func signature(request model.EtcdRequest) string {
 
 // An effect is an entry of the log that has changed the state.
 type effect struct {
-	signature string
-	response  model.MaybeEtcdResponse
+	request  model.EtcdRequest
+	response model.MaybeEtcdResponse
 	// deadline is the first time at which a client had the response to this entry or a later one.
 	deadline int64
 }
@@ -28,7 +28,7 @@ func effects(log []model.EtcdRequest) (all []*effect) {
 	for _, request := range log {
 		next, response := state.Step(request)
 		if !next.Equal(state) {
-			all = append(all, &effect{signature(request), response, math.MaxInt64})
+			all = append(all, &effect{request, response, math.MaxInt64})
 		}
 		state = next
 	}
@@ -39,7 +39,8 @@ func effects(log []model.EtcdRequest) (all []*effect) {
 func unacknowledged(reports []report.ClientReport, all []*effect) map[string][]*effect {
 	open := map[string][]*effect{}
 	for _, one := range all {
-		open[one.signature] = append(open[one.signature], one)
+		key := signature(one.request)
+		open[key] = append(open[key], one)
 	}
 	for _, client := range reports {
 		for _, call := range client.KeyValue {
@@ -65,7 +66,16 @@ func unacknowledged(reports []report.ClientReport, all []*effect) map[string][]*
 // consults the log only for writes with a unique value, so its search is exponential in the number
 // of other failed writes, which grows with every fault. Choosing one of the allowed outcomes
 // beforehand removes that search, and can only make the check stricter.
-func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest) {
+//
+// A failed write without an effect is removed from the reports, so the validator must get the
+// returned log, which has only the effects. Otherwise it would take the entry of a removed call for
+// that of an equal earlier call, and conclude that all entries between them had returned by then.
+func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest) (effective []model.EtcdRequest) {
+	all := effects(log)
+	for _, one := range all {
+		effective = append(effective, one.request)
+	}
+
 	type place struct{ client, index int }
 	var failed []place
 	for client, one := range reports {
@@ -81,7 +91,7 @@ func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest)
 	calledAt := func(at place) int64 { return reports[at.client].KeyValue[at.index].Call }
 	slices.SortFunc(failed, func(a, b place) int { return int(calledAt(a) - calledAt(b)) })
 	var lost []place
-	unclaimed := unacknowledged(reports, effects(log))
+	unclaimed := unacknowledged(reports, all)
 	for _, at := range failed {
 		call := &reports[at.client].KeyValue[at.index]
 		key := signature(call.Input.(model.EtcdRequest))
@@ -99,4 +109,5 @@ func resolveFailedWrites(reports []report.ClientReport, log []model.EtcdRequest)
 		*calls = slices.Delete(*calls, at.index, at.index+1)
 	}
 	fmt.Println(len(failed), "failed writes, of which", len(failed)-len(lost), "took effect")
+	return effective
 }
