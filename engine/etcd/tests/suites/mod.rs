@@ -38,9 +38,10 @@ const LONGEST: [&str; 11] = [
     "common/*",
 ];
 
-/// The number of concurrent tests per CPU. The tests mostly wait for elections, but with more
-/// concurrency they would miss their own deadlines.
-const TESTS_PER_CPU: usize = 4;
+/// The tests that each CPU's three workers may take, in order of preference. Most tests of `e2e`
+/// wait for elections. Those of `common` start clusters and `etcdctl` without a pause, and miss
+/// their deadlines of 10 s if several of them share a CPU.
+const WORKERS_PER_CPU: [&[&str]; 3] = [&["common/*", "e2e/*"], &["e2e/*"], &["e2e/*"]];
 
 /// Returns whether a test starts a hundred or a thousand `curl` processes at once, which keep the
 /// calls of any other test from the CPUs for seconds.
@@ -91,8 +92,14 @@ fn run_all(
     tests.sort_by_key(|test| place(*test).unwrap_or(usize::MAX));
     let (exclusive, tests): (Vec<_>, Vec<_>) =
         tests.into_iter().partition(|test| saturates_machine(test));
-    let (waiting, reports) = (Mutex::new(tests.into_iter()), Mutex::new(Vec::new()));
-    let next = || waiting.lock().next();
+    let waiting = Mutex::new(tests);
+    let reports = Mutex::new(Vec::new());
+    let next = |patterns: &[&str]| {
+        let mut waiting = waiting.lock();
+        let first_match = |pattern| waiting.iter().position(|test| matches(pattern, test));
+        let index = patterns.iter().copied().find_map(first_match)?;
+        Some(waiting.remove(index))
+    };
     let run = |test| {
         let report = runner.run(test);
         finished(&report);
@@ -100,9 +107,9 @@ fn run_all(
     };
     let cpus = std::thread::available_parallelism().unwrap().get();
     std::thread::scope(|scope| {
-        for _ in 0..cpus * TESTS_PER_CPU {
-            scope.spawn(|| {
-                while let Some(test) = next() {
+        for patterns in WORKERS_PER_CPU.repeat(cpus) {
+            scope.spawn(move || {
+                while let Some(test) = next(patterns) {
                     run(test);
                 }
             });
