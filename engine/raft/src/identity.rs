@@ -40,6 +40,7 @@ pub(crate) mod gap;
 pub(crate) mod gap_clock;
 pub(crate) mod history;
 pub(crate) mod name;
+pub(crate) mod outgrown;
 pub(crate) mod stamp;
 
 use crate::error_code::ErrorCode;

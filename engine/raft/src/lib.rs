@@ -65,6 +65,7 @@ pub use identity::gap::Gap;
 pub use identity::gap_clock::{ms_until_after, start_by_clock, start_of_epoch};
 pub use identity::history::{FIRST_LEADER_END, HistoryId, HistoryWrite, StoredHistory};
 pub use identity::name::{Names, hash_of_name};
+pub use identity::outgrown::OUTGROWN;
 pub use identity::stamp::{FirstBatch, Landmarks, Mismatch, Rejected, Stamp};
 pub use identity::*;
 pub use membership::discovery::is_probe;

@@ -2,7 +2,9 @@
 //! Raft messages.
 
 use quorate_client::outbound::SOFTWARE_NAME;
-use quorate_raft::{Epoch, FirstBatch, Gap, HistoryId, Landmarks, Names, Offset, Stamp};
+use quorate_raft::{
+    Epoch, FirstBatch, Gap, HistoryId, Landmarks, Names, Offset, OffsetAndEpoch, Stamp,
+};
 use quorate_wire::api_versions::ApiVersionsRequest;
 use quorate_wire::{ApiRequest, ApiResponse, NodeStamp};
 
@@ -47,6 +49,10 @@ fn to_wire(stamp: Stamp) -> NodeStamp {
         stored_version: stamp.stored_version.cast_signed(),
         wanted_version: stamp.wanted_version.cast_signed(),
         locates_retries: stamp.locates_retries,
+        committed_voters_end: stamp
+            .committed_voters
+            .map_or(0, |record| record.offset.0 + 1),
+        committed_voters_epoch: stamp.committed_voters.map_or(0, |record| record.epoch.0),
         is_locked: stamp.is_locked,
         names_voters: stamp.names_voters,
         founding_list: stamp.founding_list.cast_signed(),
@@ -85,6 +91,12 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
         stored_version: wire.stored_version.cast_unsigned(),
         wanted_version: wire.wanted_version.cast_unsigned(),
         locates_retries: wire.locates_retries,
+        committed_voters: (wire.committed_voters_end > 0).then(|| {
+            OffsetAndEpoch::new(
+                Offset(wire.committed_voters_end - 1),
+                Epoch(wire.committed_voters_epoch),
+            )
+        }),
         is_locked: wire.is_locked,
         names_voters: wire.names_voters,
         founding_list: wire.founding_list.cast_unsigned(),

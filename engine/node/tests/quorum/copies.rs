@@ -170,11 +170,38 @@ fn copy_of_a_sole_voter_stops_when_the_voters_added_since_have_a_leader() -> Tes
     Ok(())
 }
 
-fn join_two(nodes: &mut Started) {
-    for id in [2, 3] {
-        let [voter, own] = [1, id].map(|place| nodes.peer(place));
-        nodes.start_with(id, &["--join", &voter, "--listen-peers", &own]);
+#[test]
+fn copy_of_a_sole_voter_stops_before_restarted_voters_truncate_their_logs() -> TestResult {
+    for earlier_starts in [0, 3] {
+        let mut nodes = quorum(&[1])?;
+        copy_live(&nodes, 1);
+        for _ in 0..earlier_starts {
+            assert_serves_separately(&mut nodes, 1);
+        }
+        join_two(&mut nodes);
+        nodes.until_done(&["quorum", "reassign", "--voters", "1,2,3", "--wait"]);
+        nodes.put("key", "new");
+        nodes.wait_for_voters();
+        (1..=3).for_each(|id| nodes.kill(id));
+        fs::remove_dir_all(nodes.dir(1))?;
+        fs::rename(nodes.dir(1 + ELSEWHERE), nodes.dir(1))?;
+        // One voter cannot elect a leader, so the copy is the only leader that it finds.
+        join(&mut nodes, 2);
+        assert_refused(nodes.command(1, &[]), "added voters");
+        join(&mut nodes, 3);
+        assert_eq!(nodes.get("key"), "new");
     }
+    Ok(())
+}
+
+fn join_two(nodes: &mut Started) {
+    join(nodes, 2);
+    join(nodes, 3);
+}
+
+fn join(nodes: &mut Started, id: u16) {
+    let [voter, own] = [1, id].map(|place| nodes.peer(place));
+    nodes.start_with(id, &["--join", &voter, "--listen-peers", &own]);
 }
 
 fn quorum(ids: &[u16]) -> TestResult<Started> {

@@ -523,7 +523,9 @@ impl Raft {
             return None;
         }
         let write = self.pending_history_write()?;
-        let is_urgent = write.needs_fsync || write.log_version.is_some();
+        let is_urgent = write.needs_fsync
+            || write.log_version.is_some()
+            || self.commits_second_voter(write.content.committed);
         match is_urgent && !self.history.has_failed {
             true => Some(Instant(0)),
             false => Some(self.history.pause_ends),

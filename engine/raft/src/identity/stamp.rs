@@ -10,13 +10,14 @@ use crate::config::RequestFailure;
 use crate::identity::gap::Gap;
 use crate::identity::history::HistoryId;
 use crate::identity::name::Names;
+use crate::identity::outgrown::OUTGROWN;
 use crate::identity::{Introduction, RefusalReason};
 use crate::membership::voters::VotersRecord;
 use crate::message::{BatchMeta, Request, Response};
 use crate::mutant::Mutant;
 use crate::output::{Outputs, RequestId, RequestToken};
 use crate::raft::{Raft, State};
-use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset};
+use crate::types::{Endpoint, Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 use alloc::vec::Vec;
 
 /// The maximum number of rejected processes that are remembered.
@@ -54,6 +55,9 @@ pub struct Stamp {
     pub wanted_version: u8,
     /// Whether the sender, as leader, searches its log for the offset of an old retried batch.
     pub locates_retries: bool,
+    /// The position of the sender's last committed voters record, if that lists several voters.
+    /// Leaders and observers send none.
+    pub committed_voters: Option<OffsetAndEpoch>,
     /// Whether the sender is currently not allowed to become leader.
     pub is_locked: bool,
     /// Whether the sender's voter set comes from its log instead of its configuration.
@@ -242,6 +246,7 @@ impl Raft {
             stored_version: self.formats.stored,
             wanted_version: self.wanted_version(),
             locates_retries: true,
+            committed_voters: self.committed_voters_position(),
             is_locked: !self.eligibility.may_lead(),
             names_voters: self.has_voters_in_log(),
             founding_list: self.bootstrap_list(),
@@ -288,6 +293,11 @@ impl Raft {
                 self.yield_to_quorum_of(now, origin, out);
             }
             // This response names no leader, so the sender cannot use it to join.
+            self.refuse_request(token, request, RefusalReason::OtherVoters, out);
+            return self.settle(now, out);
+        }
+        if stamp.is_some_and(|stamp| self.is_outgrown_by(&stamp)) {
+            self.conflict(OUTGROWN, Some(id), out);
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
         }

@@ -42,6 +42,9 @@ pub(crate) struct Voters {
     local: ReplicaKey,
     /// Whether this replica is a current voter. Cached because each commit checks it many times.
     has_local: bool,
+    /// The first offset of the latest records that list one voter. It outlasts those records,
+    /// which a change of address supersedes.
+    alone_since: Option<Offset>,
 }
 
 impl Voters {
@@ -57,13 +60,20 @@ impl Voters {
             records,
             local,
             has_local: false,
+            alone_since: None,
         };
-        voters.find_local();
+        voters.update_cache();
         voters
     }
 
-    fn find_local(&mut self) {
+    fn update_cache(&mut self) {
         self.has_local = self.current().contains(self.local);
+        // After a restart, the first record may come from a snapshot, with others missing after it.
+        let consecutive = &self.records[usize::from(self.records.len() > 1)..];
+        let newest_first = consecutive.iter().rev();
+        let alone = newest_first.take_while(|record| record.voters.voters().len() == 1);
+        let first = alone.last().map(|record| record.offset);
+        self.alone_since = first.map(|first| first.min(self.alone_since.unwrap_or(first)));
     }
 
     /// Returns whether this replica is in the current voter set.
@@ -89,6 +99,17 @@ impl Voters {
         self.records.iter().rfind(|record| record.offset < end)
     }
 
+    /// Returns the last record that is below `committed` or has a successor. A leader appends a
+    /// voters record only after the previous one is committed.
+    pub(crate) fn last_committed(&self, committed: Offset) -> Option<&VotersRecord> {
+        self.record_before(committed.max(self.record()?.offset))
+    }
+
+    /// Returns the offset of the earliest known record since which there is only one voter.
+    pub(crate) fn alone_since(&self) -> Option<Offset> {
+        self.alone_since
+    }
+
     pub(crate) fn record(&self) -> Option<&VotersRecord> {
         self.records.last()
     }
@@ -101,20 +122,21 @@ impl Voters {
         let last = self.records.last().map(|last| last.offset);
         assert!(last < Some(record.offset), "{record:?} after {last:?}");
         self.records.push(record);
-        self.find_local();
+        self.update_cache();
     }
 
     /// Replaces all voters records with the one from a snapshot.
     pub(crate) fn replace(&mut self, record: VotersRecord) {
         self.records = [record].into();
-        self.find_local();
+        self.alone_since = None;
+        self.update_cache();
     }
 
     /// Drops the voters records at or after offset `end`.
     pub(crate) fn truncate_to(&mut self, end: Offset) {
         let kept = self.records.partition_point(|record| record.offset < end);
         self.records.truncate(kept);
-        self.find_local();
+        self.update_cache();
     }
 
     /// Drops the voters records that a committed one has superseded.
@@ -180,6 +202,24 @@ mod tests {
         assert_eq!(voters.current(), &set(&[1, 2]));
         voters.truncate_to(Offset(4));
         assert_eq!(voters.current(), &set(&[1]));
+    }
+
+    #[test]
+    fn sole_voter_counts_as_alone_since_the_last_removal() {
+        let records = [record(1, &[1]), record(5, &[1, 2])].to_vec();
+        let mut voters = Voters::new(ReplicaKey::of(1), set(&[9]), records);
+        assert_eq!(voters.alone_since(), None);
+        for offset in [8, 12, 15] {
+            voters.push(record(offset, &[1]));
+            voters.on_committed(Offset(offset + 1));
+            assert_eq!(voters.alone_since(), Some(Offset(8)));
+        }
+        voters.replace(record(40, &[1]));
+        assert_eq!(voters.alone_since(), Some(Offset(40)));
+
+        let after_restart = [-1, 8, 12, 15].map(|offset| record(offset, &[1])).to_vec();
+        let voters = Voters::new(ReplicaKey::of(1), set(&[9]), after_restart);
+        assert_eq!(voters.alone_since(), Some(Offset(8)));
     }
 
     #[test]

@@ -99,6 +99,17 @@ impl LogView {
         last.map_or(self.start_epoch, |entry| entry.epoch)
     }
 
+    /// Returns the epoch of the record at `offset`, if the log contains it.
+    pub(crate) fn epoch_at(&self, offset: Offset) -> Option<Epoch> {
+        let after = self
+            .epochs
+            .partition_point(|entry| entry.start_offset <= offset);
+        let entry = self.epochs[..after].last()?;
+        (self.start..self.end)
+            .contains(&offset)
+            .then_some(entry.epoch)
+    }
+
     /// Returns the log end offset and the epoch of the last record.
     pub(crate) fn end_position(&self) -> OffsetAndEpoch {
         OffsetAndEpoch::new(self.end, self.last_epoch())

@@ -99,6 +99,11 @@ message! {
         clock_s: i64 [0 +] [tag 7] [ignorable];
         /// Whether the sender, as leader, searches its log for the offset of an old retried batch.
         locates_retries: bool [0 +] [tag 40] [ignorable];
+        /// The offset after the sender's last committed voters record, if that lists several
+        /// voters, and otherwise 0.
+        committed_voters_end: i64 [0 +] [tag 41] [ignorable];
+        /// The epoch of that record, or 0 if it is unknown.
+        committed_voters_epoch: i32 [0 +] [tag 42] [ignorable];
     }
 
     /// A node's endpoint, as returned in Fetch and Produce responses.

@@ -75,22 +75,6 @@ impl RaftLoop {
         }
     }
 
-    /// Checks whether a node that acts as a voter knows of commits that this log lacks.
-    #[inline]
-    pub(super) fn check_fetching_voter(&mut self, now: Now, fetch: &quorate_raft::FetchRequest) {
-        let raft = self.member.replica.raft();
-        // An observer, which asks for its lag, may be ahead of a sole voter that was rolled back.
-        if fetch.last_fetched_epoch >= raft.epoch() || fetch.wants_lag {
-            return;
-        }
-        let mut epochs = raft.epochs().iter();
-        let next = epochs.find(|one| one.epoch > fetch.last_fetched_epoch);
-        let held_commits = fetch.high_watermark.min(Some(fetch.fetch_offset));
-        if next.is_some_and(|next| Some(next.start_offset) < held_commits) {
-            self.stop_if_outgrown(now, Some(fetch.replica.id));
-        }
-    }
-
     /// Stops a sole voter that was leading when `rival` turned out to lead its log, or to have
     /// committed without it. That is possible only if this directory predates the other voters.
     pub(super) fn stop_if_outgrown(&mut self, now: Now, rival: Option<NodeId>) {

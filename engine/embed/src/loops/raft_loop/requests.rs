@@ -46,9 +46,6 @@ impl RaftLoop {
             }
             match self.raft_service.route(&origin, request) {
                 Routed::Raft(token, ref request) => {
-                    if let quorate_raft::Request::Fetch(fetch) = request {
-                        self.check_fetching_voter(now, fetch);
-                    }
                     let node = self.raft_service.node_of(origin.connection);
                     let (sender, stamp) =
                         node.map_or((None, None), |node| (node.process.as_ref(), node.stamp));

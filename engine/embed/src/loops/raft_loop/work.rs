@@ -110,7 +110,8 @@ impl RaftLoop {
             Work::Conflict(what, from) => {
                 self.observer.on_conflict(at, what, from);
                 self.report_conflict(at, what, from);
-                self.stop_if_outgrown(now, from.filter(|_| what == SECOND_LEADER));
+                let is_rival = [SECOND_LEADER, quorate_raft::OUTGROWN].contains(&what);
+                self.stop_if_outgrown(now, from.filter(|_| is_rival));
             }
             Work::ReadFault(error) => self.observer.on_read_fault(at, &error),
             Work::PersistElection(seq, election) => {

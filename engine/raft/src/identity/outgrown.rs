@@ -1,0 +1,61 @@
+//! Stops a sole voter whose data directory is a copy from before other voters were added.
+//!
+//! Such a copy elects itself at once, possibly in a later epoch than the real quorum's. The other
+//! voters would follow it and truncate their records. Their committed offset does not protect them,
+//! because it lags after a restart, and because a log is truncated one epoch at a time.
+//!
+//! So each request of a voter carries the position of a committed voters record that lists several
+//! voters. A rightful sole voter has every committed record, and became the only voter after that
+//! one. A leader for which this is not true refuses the request, and its driver stops the node.
+//! The evidence is a committed record, so it stays true however long the request was delayed.
+
+use crate::identity::stamp::Stamp;
+use crate::raft::{Raft, State};
+use crate::types::{Epoch, Offset, OffsetAndEpoch};
+
+/// The conflict that a sole voter reports when it learns of voters that its log lacks.
+#[doc(hidden)]
+pub const OUTGROWN: &str = "a voter that was added after this directory was copied";
+
+impl Raft {
+    /// Returns the position of the last committed voters record, if it lists several voters. The
+    /// epoch is 0 if the record precedes the log start.
+    pub(crate) fn committed_voters_position(&self) -> Option<OffsetAndEpoch> {
+        // An observer may be ahead of a sole voter that was rolled back on purpose.
+        if matches!(self.state, State::Leader(_)) || !self.voters.has_local() {
+            return None;
+        }
+        let committed = self.known_committed().max(self.log.start());
+        let record = self.voters.last_committed(committed)?;
+        let is_evidence = record.offset >= Offset(0) && record.voters.voters().len() > 1;
+        is_evidence.then(|| {
+            let epoch = self.log.epoch_at(record.offset).unwrap_or_default();
+            OffsetAndEpoch::new(record.offset, epoch)
+        })
+    }
+
+    /// Returns whether this replica leads alone, but lacks the peer's committed voters record.
+    pub(crate) fn is_outgrown_by(&self, peer: &Stamp) -> bool {
+        let (State::Leader(_), Some(alone_since), Some(record)) = (
+            &self.state,
+            self.voters.alone_since(),
+            peer.committed_voters,
+        ) else {
+            return false;
+        };
+        let own_epoch = self.log.epoch_at(record.offset);
+        let has_other_epoch =
+            record.epoch > Epoch(0) && own_epoch.is_some_and(|own| own != record.epoch);
+        let is_same_log = peer.history.id != 0 && peer.history == self.history();
+        is_same_log && (record.offset >= alone_since || has_other_epoch)
+    }
+
+    /// Returns whether `committed` covers the addition of a second voter, and the stored committed
+    /// offset does not. No other record proves that commit after a restart.
+    pub(crate) fn commits_second_voter(&self, committed: Offset) -> bool {
+        let unstored = self.history.written().committed..committed;
+        self.voters.record().is_some_and(|record| {
+            record.voters.voters().len() == 2 && unstored.contains(&record.offset)
+        })
+    }
+}
