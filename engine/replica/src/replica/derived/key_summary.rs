@@ -13,12 +13,20 @@ const EXTRA_BYTES: [usize; 5] = [64, 16, 7, 3, 1];
 /// The bit that marks the first byte of a two-byte length.
 const LONG_LENGTH: u8 = 0x80;
 
+/// The number of places in a summary to which a search can jump.
+const RESTART_POINTS: usize = 7;
+
 #[derive(Default)]
 pub(super) struct KeySummary {
     /// The sorted stems, none of which is a prefix of another.
     encoded: Box<[u8]>,
     /// The length of the prefix that all stems share.
     common_length: usize,
+    /// The positions of evenly spaced stems that share only the common prefix with the previous
+    /// stem. An unused entry is 0.
+    restart_positions: [u16; RESTART_POINTS],
+    /// The byte after the common prefix in each of those stems.
+    restart_bytes: [u8; RESTART_POINTS],
 }
 
 impl KeySummary {
@@ -53,8 +61,19 @@ impl KeySummary {
             }
         }
         let mut encoded = Vec::with_capacity(size);
-        for stem in &stems {
+        let mut restart_positions = [0; RESTART_POINTS];
+        let mut restart_bytes = [0; RESTART_POINTS];
+        let mut restarts = 0;
+        for (index, stem) in stems.iter().enumerate() {
             let suffix = stem.suffix(extra, mean);
+            if index * (RESTART_POINTS + 1) >= (restarts + 1) * stems.len()
+                && stem.shared == common_length
+                && let Ok(position) = u16::try_from(encoded.len())
+            {
+                restart_positions[restarts] = position;
+                restart_bytes[restarts] = suffix[0];
+                restarts += 1;
+            }
             write_length(&mut encoded, stem.shared);
             write_length(&mut encoded, suffix.len());
             encoded.extend_from_slice(suffix);
@@ -62,6 +81,8 @@ impl KeySummary {
         Self {
             encoded: encoded.into(),
             common_length,
+            restart_positions,
+            restart_bytes,
         }
     }
 
@@ -78,7 +99,10 @@ impl KeySummary {
     pub(super) fn may_match(&self, prefix: &[u8], steps: &mut usize) -> bool {
         // The previous stem sorts before the prefix, and shares this many bytes with it.
         let mut matched = 0;
-        for (shared, suffix) in self.entries() {
+        // The first stem has the common prefix, so it is never skipped.
+        let restart = self.restart_position(prefix);
+        let first = self.entries(0).take(usize::from(restart > 0));
+        for (shared, suffix) in first.chain(self.entries(restart)) {
             *steps += 1;
             if shared > matched {
                 continue;
@@ -96,6 +120,14 @@ impl KeySummary {
             }
         }
         false
+    }
+
+    /// Returns the position of the last restart point before which no stem matches `prefix`.
+    fn restart_position(&self, prefix: &[u8]) -> usize {
+        let wanted = prefix.get(self.common_length).copied();
+        let mut points = self.restart_positions.into_iter().zip(self.restart_bytes);
+        let last = points.rfind(|&(position, byte)| position > 0 && Some(byte) <= wanted);
+        last.map_or(0, |(position, _)| position.into())
     }
 
     /// Returns a summary of the keys of both.
@@ -121,9 +153,10 @@ impl KeySummary {
         Self::new(fewer.into_iter(), target_bytes)
     }
 
-    /// Returns each stem as its length in common with the previous one, and its remaining bytes.
-    fn entries(&self) -> impl Iterator<Item = (usize, &[u8])> {
-        let mut rest = &self.encoded[..];
+    /// Returns each stem from `position` on as its length in common with the previous one, and its
+    /// remaining bytes.
+    fn entries(&self, position: usize) -> impl Iterator<Item = (usize, &[u8])> {
+        let mut rest = &self.encoded[position..];
         std::iter::from_fn(move || {
             let shared = read_length(&mut rest)?;
             let length = read_length(&mut rest)?;
@@ -133,7 +166,7 @@ impl KeySummary {
 
     fn decode_into(&self, stems: &mut KeyBuffer) {
         let mut stem = Vec::new();
-        for (shared, suffix) in self.entries() {
+        for (shared, suffix) in self.entries(0) {
             stem.truncate(shared);
             stem.extend_from_slice(suffix);
             stems.push(&stem);

@@ -28,7 +28,7 @@ const BYTES_PER_KEY: usize = 15;
 pub(super) const FIXED_BYTES: usize = 4 << 20;
 
 /// The memory of a part without its summary, in a half-empty node of the tree.
-const PART_OVERHEAD_BYTES: usize = 192;
+const PART_OVERHEAD_BYTES: usize = 224;
 
 /// The size of a new summary for each key. The rest of the budget pays for the overhead.
 const STEM_BYTES: usize = 12;
