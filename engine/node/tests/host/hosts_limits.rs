@@ -156,9 +156,9 @@ pub fn a_file_size_limit_below_a_segment_is_named_and_no_record_is_lost() -> Tes
     while append().is_ok_and(|answered| answered.error == 0) {}
     let status = voter.wait_for_end(1)?;
     let log = voter.log(1);
-    assert_eq!(status.code(), Some(3), "{log}");
+    assert_eq!(status.code(), Some(1), "{log}");
     let last = log.lines().last().expect("a line");
-    assert!(last.starts_with("quorate: the disk failed"), "{log}");
+    assert!(last.starts_with("quorate: the host lacks"), "{log}");
     assert!(last.contains("RLIMIT_FSIZE"), "{log}");
 
     assert_refused(&start_limited(), &["RLIMIT_FSIZE"]);

@@ -42,11 +42,12 @@ pub enum LoopError {
     },
 }
 
-/// Returns whether the host lacked memory, threads or descriptors, which says nothing about a disk.
+/// Returns whether the host lacked memory, threads or descriptors, or limits the size of a file.
+/// That says nothing about a disk.
 fn is_host_limit(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
-        Some(Errno::NOMEM | Errno::AGAIN | Errno::MFILE | Errno::NFILE)
+        Some(Errno::NOMEM | Errno::AGAIN | Errno::MFILE | Errno::NFILE | Errno::FBIG)
     )
 }
 
@@ -54,7 +55,7 @@ fn failed_write(what: &dyn fmt::Display, cause: &io::Error) -> String {
     if is_host_limit(cause) {
         format!(
             "the host lacks a resource, so the node stops: {what}. Check the limits of memory, \
-             threads and open files, then restart the node"
+             threads, open files and file size, then restart the node"
         )
     } else {
         format!("the disk failed, so the node stops: {what}. Check the disk, then restart the node")
