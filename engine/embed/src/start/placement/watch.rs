@@ -9,11 +9,11 @@ use crate::thread_group;
 use quorate_observe::clock::Clock;
 use quorate_observe::metrics::loops::{LoopThread, Loops};
 use quorate_problems::throttle::Throttle;
-use rustix::thread::{CpuSet, sched_setaffinity};
-use std::io;
+use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_setaffinity};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
+use std::{fs, io};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -31,6 +31,7 @@ pub(super) fn start(
     thread_group::spawn("placement", move || {
         let mut lines = RENEWAL_LINES;
         let mut reported = Vec::new();
+        let initial_affinity = sched_getaffinity(None);
         while stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let threads = loops.threads();
             let renewed: Vec<_> = threads
@@ -47,6 +48,13 @@ pub(super) fn start(
                         loops = ?renewed,
                         "pinned loops again whose CPU affinity was changed from outside"
                     );
+                }
+            }
+            if let Ok(affinity) = sched_getaffinity(None)
+                && Ok(affinity) != initial_affinity
+            {
+                for thread in &threads {
+                    move_kernel_workers(thread.id, &affinity);
                 }
             }
             let problems: Vec<_> = threads
@@ -76,4 +84,44 @@ fn pin_again(thread: &LoopThread) -> bool {
     let mut only = CpuSet::new();
     only.set(cpu);
     sched_setaffinity(Some(thread.id), &only).is_ok()
+}
+
+/// Moves the io_uring workers of the thread `owner` to `cpus`. The kernel starts each new worker on
+/// the CPUs that the node had when it opened the ring, even if `taskset` has taken them away since.
+fn move_kernel_workers(owner: Pid, cpus: &CpuSet) {
+    let worker_name = format!("iou-wrk-{}\n", owner.as_raw_nonzero());
+    for task in fs::read_dir("/proc/self/task")
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
+        if fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name == worker_name)
+            && let Ok(id) = task.file_name().to_string_lossy().parse()
+        {
+            // This fails if the worker has ended, or if the kernel is too old to move workers.
+            let _ = sched_setaffinity(Pid::from_raw(id), cpus);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustix::thread::{gettid, sched_getcpu};
+
+    #[test]
+    fn only_the_workers_of_the_given_loop_are_moved() {
+        let owner = gettid();
+        let before = sched_getaffinity(None).unwrap();
+        let mut narrowed = CpuSet::new();
+        narrowed.set(sched_getcpu());
+        for (id, expected) in [(owner.as_raw_nonzero().get(), narrowed), (0, before)] {
+            let worker = std::thread::Builder::new().name(format!("iou-wrk-{id}"));
+            let affinity = worker.spawn(move || {
+                move_kernel_workers(owner, &narrowed);
+                sched_getaffinity(None).unwrap()
+            });
+            assert_eq!(affinity.unwrap().join().unwrap(), expected);
+        }
+    }
 }
