@@ -8,5 +8,7 @@ pub(crate) mod kernel;
 pub(crate) mod limits;
 pub mod mount;
 pub mod own_address;
+#[cfg(test)]
+mod recorded_sysfs;
 pub(crate) mod topology;
 pub(crate) mod write_cache;

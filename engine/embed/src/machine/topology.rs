@@ -277,6 +277,15 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn isolated_cores_with_one_cache_are_picked_on_a_recorded_host() {
+        let sysfs = crate::machine::recorded_sysfs::unpack();
+        let root = sysfs.path().join("devices/system/cpu");
+        let among = |cpus| dedicated_cores(&root, &Vec::from_iter(0..cpus), 2).unwrap();
+        assert_eq!(among(8), [[6], [7]]);
+        assert_eq!(among(5), [[2], [3]]);
+    }
+
+    #[test]
     fn a_cpu_outside_the_affinity_is_usable_if_it_exists() {
         let all: Vec<_> = allowed_cpus().unwrap().collect();
         quorate_ring::pin_to_cpu(all[0]).unwrap();

@@ -67,6 +67,13 @@ mod tests {
     }
 
     #[test]
+    fn a_recorded_mirror_flushes_only_if_it_has_a_disk_without_fua() {
+        let sysfs = crate::machine::recorded_sysfs::unpack();
+        assert!(!device_flushes(&sysfs.path().join("block/md0")));
+        assert!(device_flushes(&sysfs.path().join("block/md1")));
+    }
+
+    #[test]
     fn only_a_write_cache_without_fua_is_flushed() {
         let root = tempfile::tempdir().unwrap();
         let disk = root.path().join("sda");
