@@ -276,6 +276,7 @@ pub(super) struct DevArgs {
     pub secure: bool,
     /// Name of the log's topic, which stays for later runs. Default: __cluster_metadata
     #[arg(long, value_name = "NAME", conflicts_with_all = ["only", "add_voter", "remove_voter"])]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub topic: Option<String>,
     /// Set a configuration key on all voters, also for later runs. May be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]

@@ -72,6 +72,7 @@ pub(in crate::cli) struct StartArgs {
     /// Name of the log's topic, the same on all nodes and at every start [default:
     /// __cluster_metadata]
     #[arg(long, value_name = "NAME")]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub topic: Option<String>,
     /// Set a configuration key. May be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
