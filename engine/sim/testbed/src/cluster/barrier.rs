@@ -44,10 +44,18 @@ fn wait_until_idle(pid: u32, names: &[&str]) {
     });
 }
 
-/// Returns the ids of the named threads that are running, waiting for a disk, or held by a tracer.
+/// Returns the ids of the named threads that are running, waiting for a disk, held by a tracer, or
+/// delayed by `delays/run`.
 fn busy_threads(pid: u32, names: &[&str]) -> Vec<u32> {
+    // A thread whose delay has just ended waits in no function of the kernel, and is running.
+    let is_delayed = |id| {
+        let function = fs::read_to_string(format!("/proc/{pid}/task/{id}/wchan"));
+        function.is_ok_and(|function| function.contains("nanosleep"))
+            || threads(pid).any(|thread| thread.id == id && thread.is_busy())
+    };
     threads(pid)
-        .filter(|thread| names.contains(&&*thread.name) && matches!(thread.state, 'R' | 'D' | 't'))
+        .filter(|thread| names.contains(&&*thread.name))
+        .filter(|thread| thread.is_busy() || is_delayed(thread.id))
         .map(|thread| thread.id)
         .collect()
 }
@@ -62,6 +70,12 @@ struct Thread {
     id: u32,
     name: String,
     state: char,
+}
+
+impl Thread {
+    fn is_busy(&self) -> bool {
+        matches!(self.state, 'R' | 'D' | 't')
+    }
 }
 
 /// Lists the threads of a process. The list is empty if the process no longer exists.
