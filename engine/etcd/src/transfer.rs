@@ -212,7 +212,7 @@ async fn export(source: &Source, end: End<'_>, to: &str, allows_lower: bool) -> 
     if users::has_any(&from).await.unwrap_or(true) {
         eprintln!(
             "warning: export does not copy users and roles. `etcdctl snapshot save` keeps them: \
-             see \"Move out\" in docs/etcd.md"
+             see \"Move out\" in docs/etcd-migration.md"
         );
     }
     let store = copy::copy(&from, end).await.map_err(unreadable)?;

@@ -85,8 +85,8 @@ pub(super) fn refuse_etcd_data(dir: &Path) -> Result<(), ServerError> {
         return Ok(());
     }
     let text = format!(
-        "{} is a data directory of etcd. Use an empty directory, or see docs/etcd.md to move the \
-         keys to quorate-etcd",
+        "{} is a data directory of etcd. Use an empty directory, or see docs/etcd-migration.md \
+         to move the keys to quorate-etcd",
         dir.display()
     );
     Err(ServerError::os("use this directory")(io::Error::other(

@@ -183,7 +183,7 @@ fn refusal(dir: &Path, cause: &str) -> String {
     format!(
         "{} is a data directory of etcd, and stays untouched because {cause}. Start etcd on it, \
          and run `quorate-etcd import` or `etcdctl snapshot save`. Then restore that file into an \
-         empty directory on each member. See \"Move in\" in docs/etcd.md",
+         empty directory on each member. See \"Move in\" in docs/etcd-migration.md",
         dir.display()
     )
 }

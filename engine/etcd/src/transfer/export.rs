@@ -33,7 +33,7 @@ pub async fn check_target(target: &Client, needed: i64, allows_lower: bool) -> O
     if found <= needed && !allows_lower {
         return Err(format!(
             "its revision is {found}, but clients have seen {needed}, so their watches would miss \
-             changes. Raise the revision as \"Move out\" in docs/etcd.md shows, or add \
+             changes. Raise the revision as \"Move out\" in docs/etcd-migration.md shows, or add \
              --allow-lower-revisions"
         )
         .into());

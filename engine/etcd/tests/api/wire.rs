@@ -164,7 +164,11 @@ fn a_large_revision_is_one_chunk_of_a_json_watch() {
 
 #[test]
 fn the_manual_names_only_metrics_that_exist_and_each_limit() {
-    let manual = include_str!("../../../../docs/etcd.md");
+    let manual = concat!(
+        include_str!("../../../../docs/etcd.md"),
+        include_str!("../../../../docs/etcd-monitoring.md"),
+        include_str!("../../../../docs/etcd-security.md"),
+    );
     let metrics = Members::new(1, "").started().curl(0, "/metrics", "");
     let named = manual
         .split('`')

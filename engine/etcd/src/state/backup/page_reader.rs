@@ -72,7 +72,7 @@ fn find_meta(file: &mut (impl Read + Seek), length: u64) -> io::Result<Meta> {
             }
             false => {
                 "page 0 does not begin a file written by `etcdctl snapshot save` or `quorate-etcd \
-                 import`. See \"Backups\" in docs/etcd.md"
+                 import`. See docs/etcd-backup.md"
             }
         })
     })
