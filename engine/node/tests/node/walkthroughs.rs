@@ -32,8 +32,6 @@ const MAINTENANCE: &str = "docs/maintenance.md";
 const BACKUP: &str = "docs/backup.md";
 const RETENTION: &str = "docs/retention.md";
 const SECURITY: &str = "docs/security.md";
-const ROLLOUT: &str = "docs/security-rollout.md";
-const FILES: &str = "docs/security-files.md";
 const EXISTING: &str = "docs/existing-installations.md";
 
 /// The pages and sections whose shell blocks these tests run.
@@ -68,9 +66,9 @@ const RUN: &[(&str, &str)] = &[
     (SECURITY, "Move the leader of a secured quorum"),
     (SECURITY, "Renew a certificate"),
     (SECURITY, "Reset a lost administrator password"),
-    (ROLLOUT, "Secure a running quorum"),
-    (FILES, "Switch to the log"),
-    (FILES, "A missing file, and a new disk"),
+    (SECURITY, "Secure a running quorum"),
+    (EXISTING, "Switch to the log"),
+    (EXISTING, "A missing file, and a new disk"),
     (EXISTING, "Set up a quorum from files"),
     (EXISTING, "Set up static voters"),
     (EXISTING, "Move static voters into the log"),

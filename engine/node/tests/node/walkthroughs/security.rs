@@ -146,7 +146,7 @@ fn the_security_page_secures_a_running_quorum() -> TestResult {
         acl,
         authorizer,
         switch,
-    ] = steps(ROLLOUT, "Secure a running quorum");
+    ] = steps(SECURITY, "Secure a running quorum");
     distribute(&mut workstation, &mut voters, &peers);
 
     let append = "quorate append --bootstrap-server one.example";
@@ -174,12 +174,12 @@ fn the_security_page_secures_a_running_quorum() -> TestResult {
     configure(&voters[0], &with_lines(&config, &enforced));
     let users = |machine: &Machine| machine.dir.join("var/users.txt");
     fs::remove_file(users(&voters[0]))?;
-    let [copy] = steps(FILES, "A missing file, and a new disk");
+    let [copy] = steps(EXISTING, "A missing file, and a new disk");
     voters[0].run(&copy);
     assert_eq!(fs::read(users(&voters[0]))?, fs::read(users(&voters[1]))?);
     voters[0].servers[0].signal(Signal::HUP).expect("a server");
 
-    let [same_switch] = steps(FILES, "Switch to the log");
+    let [same_switch] = steps(EXISTING, "Switch to the log");
     assert_eq!(same_switch.replace(":9092", ":9094"), switch);
     workstation.run_until_done(&switch);
     let as_alice = "--bootstrap-server one.example:9094 --command-config alice.properties";
