@@ -13,6 +13,24 @@
 //!
 //! The header and footer batches are defined in `quorate-format`. A snapshot gets its final file
 //! name only after all of its contents are durable.
+//!
+//! These rules apply to the content and the lifetime of a snapshot:
+//!
+//! - A snapshot holds the latest record of each key before its end. It keeps that record even if
+//!   the log has a newer one after the end.
+//! - A restore or `quorate recover` writes an uncompacted snapshot, which can have several records
+//!   per key. The next snapshot compacts them. After a restore with static voters, each snapshot's
+//!   header holds the backup's retention policy.
+//! - Two seconds after a node has made a snapshot, it starts to serve consumers from it, for all
+//!   offsets before its end. The last batch of the log still comes from its segment.
+//! - On one node, each new snapshot needs a new end offset, because that offset identifies its
+//!   content. To remove tombstones from an idle log, the leader therefore first appends a control
+//!   record of type 10060. Consumers do not see it.
+//! - A snapshot file gets its final name once it is durable. Only then may the log start offset
+//!   advance.
+//! - `quorate-log-start` stores the log start offset. It is written before segments are removed, so
+//!   recovery can tell leftover segments from missing ones. The file also records that a loaded
+//!   snapshot is replacing the whole log.
 
 pub(crate) mod check;
 pub(crate) mod digest;

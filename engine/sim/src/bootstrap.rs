@@ -7,6 +7,10 @@
 //! These scenarios involve several quorums or log histories, so the main checkers, which assume a
 //! single log, do not apply. Each scenario runs on its own [`Site`](site::Site), a small simulator
 //! with crashes, message loss and clock skew.
+//!
+//! No committed record may be lost, and no vote or record may pass between two quorums. Restored
+//! voters must agree on one offset gap, and a second restore must continue beyond the first. Of a
+//! clone and its original, only the one that was not accepted may stop.
 
 mod clones;
 mod joiners;

@@ -7,6 +7,10 @@
 //! Transient faults, such as partitions and pauses, end by themselves. Lasting faults, such as a
 //! dead process or a lost disk, need the simulated operator. They are followed by a *lull*: a
 //! period without transient faults, in which the remaining majority must commit.
+//!
+//! The hold of a write group is too short for random faults to meet it often, so some holds repeat
+//! a planned fault of the leader. The bootstrap scenarios and all mutants except `HoldNeverEnds`
+//! run without the hold.
 
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;

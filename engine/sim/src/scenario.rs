@@ -1,5 +1,18 @@
 //! The parameters that a seed determines before a run starts: quorum size, timeouts, network,
 //! disks, load and faults. Also defines the overrides used to minimize a run.
+//!
+//! The seeds cover these configurations:
+//!
+//! - Half of the quorums begin with static voters, a quarter with `--standalone`, and an eighth
+//!   each with `--initial-controllers` and `quorate start`.
+//! - In half of the runs, leaders transfer their leadership to a preferred voter, or because their
+//!   disk is slow.
+//! - In a quarter, nodes run the real access control while permissions are granted and revoked.
+//! - In a fifth, persisting a vote takes up to half an election timeout.
+//! - In a twentieth each, one voter does not support pre-votes, or lists no other voters until the
+//!   faults end.
+//! - A third of the runs with a state machine use compaction, and the others test upgrades. State
+//!   machines also stall for up to 16 s.
 
 use crate::faults::plan::{Planned, plan};
 use crate::mutant::Mutant;

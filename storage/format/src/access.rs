@@ -10,6 +10,9 @@
 //! | 2 and more | length and bytes of the row's name |
 //! | 2 and more | the same for the key in that row |
 //! | 2 and more | the same for the value, only in a put |
+//!
+//! An import from files takes several records, and the tables take effect only with the last one.
+//! In a snapshot, the first batch holds all the tables, so it can be as large as 64 MiB.
 
 use crate::batch::BatchHeader;
 use crate::control::{control_batch, filler_at, first_value};

@@ -6,6 +6,10 @@
 //! | 2 | version, 0 |
 //! | 2, n | name of the group, UTF-8 |
 //! | 4, n | the members, as `stored.rs` in `quorate_groups` writes them. Empty: there are none |
+//!
+//! The record is written when a rebalance ends and when the group becomes empty. Members receive
+//! their assignments only after it is committed. A LeaderChange record without the tagged field
+//! 10000 discards the members, because the groups start over under such a leader.
 
 use crate::control::{control_batch, first_value};
 use crate::group_offset::{put_text, take_text};

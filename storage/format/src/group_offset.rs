@@ -9,6 +9,9 @@
 //! | 8, 4 | offset, and the epoch of the record before it |
 //! | 8 | time of the commit, in ms since 1970 |
 //! | 2, n | the consumer's own text, UTF-8 |
+//!
+//! Consumers see no control record at the very end of the log. Otherwise each commit would advance
+//! the consumer's position, and so cause another commit.
 
 use crate::control::{control_batch, first_value};
 use bytes::{Buf, BufMut};

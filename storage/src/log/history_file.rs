@@ -9,6 +9,15 @@
 //!
 //! Three empty marker files hold the bootstrap state of a self-formatted directory. `quorate-name`
 //! holds the hash of the quorum's name and its CRC-32C, in hex.
+//!
+//! - With `quorate-joiner`, the node does not vote until a leader accepts it as a voter.
+//! - With `quorate-joined`, the node never starts a new quorum.
+//! - With `quorate-newcomer`, having records does not make the node a voter. The file stays until
+//!   the log names the voters, or a leader of static voters accepts the directory.
+//!
+//! The joined epoch is the leader's epoch when this node joined with an empty log, and is stored
+//! before the node accepts records. Earlier records may name this node as the only voter. They
+//! refer to its lost disk, so the node does not make itself the leader because of them.
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::{overwrite_file, write_file_atomically};

@@ -3,6 +3,10 @@
 //! A snapshot without records needs only the derived state at its end offset. It starts from the
 //! nearest earlier point and reads just the batches after it. The outline covers batches appended
 //! since startup. To bound its memory, points are merged as the log grows.
+//!
+//! At first there is a point for every 256 KiB of log. It takes about 100 bytes for each producer
+//! or group that has written since the previous one. Merging begins when the points reach 32 MiB,
+//! or the log exceeds 8 GiB. Once they are a segment apart, a snapshot reads most of the log.
 
 use crate::log::derived::DerivedState;
 use crate::log::producers::ProducerChanges;

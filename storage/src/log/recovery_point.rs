@@ -19,6 +19,10 @@
 //! | 4 | length of the voters batches, then the batches |
 //! | 4 | length of the derived state, then the state |
 //! | 4 | CRC-32C of all preceding bytes |
+//!
+//! A recovery point needs a copy of the producer state. The node makes that copy after each 32 MiB
+//! of log, or after `log.tail.bytes` if that is less. With many producers, the interval grows to
+//! 128 bytes of log per producer.
 
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, found, read_file};

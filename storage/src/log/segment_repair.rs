@@ -4,6 +4,11 @@
 //! sealed segment is rebuilt in a temporary file and renamed into place once durable. An active or
 //! partly committed segment is patched in place, where a crash at worst leaves the same batches
 //! corrupt.
+//!
+//! The copy comes from a Fetch that acknowledges nothing, which every node serves even without a
+//! leader. It must have the right checksum, offset, epoch and length. If no voter has the batch,
+//! the node changes nothing and retries. The last block of an active segment is left for the next
+//! append or restart to rewrite.
 
 use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
 use crate::error::{Context, Operation, StorageError};

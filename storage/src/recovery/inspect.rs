@@ -23,6 +23,9 @@
 //! A directory is treated as Kafka's if it lacks `quorate-log`, or if Kafka opened it after Quorate
 //! shut down cleanly. It has no marks, and epochs are taken from the batches. Like Kafka, recovery
 //! then truncates at the first bad batch, but only in the last segment.
+//!
+//! Batches that are kept from the newest groups are rewritten and fsynced. A missing segment is
+//! corruption, and so is a log that begins after offset 0 without an intact snapshot.
 
 use crate::disk::{Disk, OpenMode, found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};

@@ -7,6 +7,10 @@
 //!
 //! Trials repeat, because the best method depends on the load. They cover too few groups to reach
 //! the 99th percentile of the latency.
+//!
+//! A trial chooses `parallel` unless another method halves the median latency without raising the
+//! 90th percentile. For `dsync`, a gain of 10 % is enough if it needs no second cache flush, as on
+//! disks with FUA or without a write cache.
 
 use quorate_storage::disk_io::FlushMethod;
 

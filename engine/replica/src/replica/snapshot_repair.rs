@@ -7,6 +7,14 @@
 //! Only the slow background check declares a snapshot damaged. Any other read may have failed
 //! because the file was replaced, so such a failure only makes the check examine that position
 //! next.
+//!
+//! That check pauses after each pass for 100 times the duration of the pass, but at most a day. It
+//! begins with the pause if the node has just created a snapshot of 1 MiB or more. Each batch is
+//! also verified before it is served or copied into the next snapshot.
+//!
+//! A follower accepts any snapshot that leaves no gap before its log. If the leader's ends too
+//! early, the leader makes a new one. It compacts the records for that under every cleanup policy,
+//! because the damaged replica has already compacted or removed them.
 
 use super::repair::{RepairAttempts, SCRUB_AGAIN_MS, SCRUB_BYTES, SCRUB_PAUSE_MS};
 use super::{PendingRead, ReadId, RepairState, Replica};

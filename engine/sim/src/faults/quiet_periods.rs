@@ -4,6 +4,11 @@
 //! crashed nodes restart, and no new fault begins. Lasting faults remain: hung and dead nodes, lost
 //! disks, moved or wrong addresses, and a node with a second log history. The operator does not
 //! intervene. The quiet period ends when a leader has committed a new batch.
+//!
+//! That must happen within 20 election timeouts, plus 7 s to allow for a graceful restart. After
+//! the last quiet period, a leader must commit within ten election timeouts and keep its
+//! leadership. Damaged snapshots must be repaired, and a reassignment must finish unless it waits
+//! for a lost disk. All nodes must then catch up within ten more election timeouts.
 
 use crate::checkers::{OpId, Violation};
 use crate::faults::plan::Phase;
