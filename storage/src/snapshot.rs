@@ -26,8 +26,7 @@
 //! - On one node, each new snapshot needs a new end offset, because that offset identifies its
 //!   content. To remove tombstones from an idle log, the leader therefore first appends a control
 //!   record of type 10060. Consumers do not see it.
-//! - A snapshot file gets its final name once it is durable. Only then may the log start offset
-//!   advance.
+//! - The log start offset advances only once the snapshot has its final name.
 //! - `quorate-log-start` stores the log start offset. It is written before segments are removed, so
 //!   recovery can tell leftover segments from missing ones. The file also records that a loaded
 //!   snapshot is replacing the whole log.
