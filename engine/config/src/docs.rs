@@ -78,14 +78,7 @@ const TAIL: &str = "
 
 [Existing installations](existing-installations.md) may run `quorate server --config FILE`, which
 reads only the file. Unlike `quorate start`, that command also requires `process.roles` and
-`controller.listener.names`. This is a minimal file for node 1 of three:
-
-    node.id=1
-    process.roles=controller
-    controller.quorum.bootstrap.servers=one.example:9093,two.example:9093,three.example:9093
-    listeners=CLIENT://:9092,CONTROLLER://:9093
-    controller.listener.names=CONTROLLER
-    log.dirs=/var/lib/quorate
+`controller.listener.names`.
 ";
 
 /// Returns the configuration reference as a Markdown page.
@@ -114,10 +107,12 @@ fn write_row(key: &Key, page: &mut String) {
         Absent::Value(value) => format!("`{value}`"),
         Absent::Derived(words) => words.to_owned(),
     };
+    let kind = key.kind.to_string();
+    let allowed = kind.trim_start_matches("a whole number from ");
     let row = writeln!(
         page,
-        "| `{}`{aliases} | {default} | {} | {} |",
-        key.name, key.kind, key.doc
+        "| `{}`{aliases} | {default} | {allowed} | {} |",
+        key.name, key.doc
     );
     row.expect("a String takes everything");
 }
