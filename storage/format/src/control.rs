@@ -22,6 +22,10 @@ const LEADER_CHANGE: i16 = 2;
 const SNAPSHOT_HEADER: i16 = 3;
 const SNAPSHOT_FOOTER: i16 = 4;
 
+/// The type of a control record that only takes up an offset.
+#[doc(hidden)]
+pub const FILLER: i16 = 10_060;
+
 /// The encoded tagged fields (an empty tag 10000) of a LeaderChange record that preserves consumer
 /// group membership.
 const KEEPS_MEMBERS: [u8; 4] = [1, 0x90, 0x4e, 0];
@@ -141,7 +145,6 @@ pub fn filler_batch(timestamp: i64) -> Vec<u8> {
 }
 
 pub(super) fn filler_at(at: (Offset, Epoch), timestamp: i64) -> Vec<u8> {
-    const FILLER: i16 = 10_060;
     control_batch(at, timestamp, FILLER, &[0, 0])
 }
 

@@ -51,13 +51,13 @@ pub use compressed::Decompressor;
 #[doc(hidden)]
 pub use condition_settings::{ConditionSettings, Conditions};
 pub use conditions::{Condition, FailedCondition, is_condition_header, is_misspelt_condition};
-#[doc(hidden)]
-pub use control::ends_memberships;
 pub use control::{
     ControlError, ControlRecord, LeaderChange, decode_control_record, filler_batch,
     leader_change_batch, leader_change_keeping_members, snapshot_footer_batch,
     snapshot_header_batch,
 };
+#[doc(hidden)]
+pub use control::{FILLER, ends_memberships};
 pub use crc::crc32c;
 pub use epoch_checkpoint::{decode_epoch_checkpoint, encode_epoch_checkpoint};
 pub use group_members::group_members_batch;

@@ -7,8 +7,9 @@ use crate::log::scan::{ScanError, Scanner};
 use crate::segment::UNFINISHED_SEGMENTS;
 use crate::segment::{SegmentFile, parse_segment_name};
 use quorate_format::{
-    BatchError, BatchHeader, Codec, ControlRecord, Decompressor, MetadataRecord, Record,
-    decode_control_record, decode_metadata_record, group_members_in, group_offset_in, records,
+    BatchError, BatchHeader, Codec, ConditionSettings, ControlRecord, Decompressor, FILLER,
+    LoggedRefusal, LoggedVoters, MetadataRecord, Record, decode_control_record,
+    decode_metadata_record, decode_voters, group_members_in, group_offset_in, records,
 };
 use serde::{Serialize, Serializer};
 use std::io;
@@ -292,14 +293,54 @@ fn control(bytes: &[u8]) -> Vec<String> {
     if let Some(line) = quorate_format::describe_machine_batch(bytes) {
         return vec![line];
     }
+    if let Some(settings) = ConditionSettings::in_batch(bytes) {
+        let settings = settings
+            .settings()
+            .map(|(name, value)| format!("{name}={value}"));
+        return vec![format!("CONDITION_SETTINGS {}", settings.join(" "))];
+    }
+    if let Some(refusal) = LoggedRefusal::in_batch(bytes) {
+        return vec![format!(
+            "REFUSED_BATCH producer {} sequences {} to {}",
+            refusal.producer_id, refusal.first_sequence, refusal.last_sequence
+        )];
+    }
     let Ok(records) = records(bytes) else {
         return Vec::new();
     };
     let describe = |record| match decode_control_record(&record) {
-        Ok(control) => describe_control(&control),
+        Ok(control) => match decode_voters(&record) {
+            Some(voters) => format!(
+                "{} {}",
+                describe_control(&control),
+                describe_voters(&voters)
+            ),
+            None => describe_control(&control),
+        },
         Err(error) => error.to_string(),
     };
     records.flatten().map(describe).collect()
+}
+
+/// Describes the ids in a Voters record, followed by the tagged fields that it has.
+fn describe_voters(record: &LoggedVoters) -> String {
+    let ids: Vec<_> = record.voters.iter().map(|voter| voter.key.id).collect();
+    let mut parts = vec![format!("{ids:?}")];
+    if !record.target.is_empty() {
+        let target: Vec<_> = record.target.iter().map(|key| key.id).collect();
+        parts.push(format!("target {target:?}"));
+    }
+    if let Some(cluster_id) = &record.cluster_id {
+        parts.push(format!("cluster {cluster_id:?}"));
+    }
+    if let Some(policy) = &record.policy {
+        parts.extend(
+            policy
+                .settings()
+                .map(|(name, value)| format!("{name}={value}")),
+        );
+    }
+    parts.join(" ")
 }
 
 fn describe_control(control: &ControlRecord) -> String {
@@ -314,6 +355,7 @@ fn describe_control(control: &ControlRecord) -> String {
         ControlRecord::SnapshotFooter => "SNAPSHOT_FOOTER".into(),
         ControlRecord::KRaftVersion(version) => format!("KRAFT_VERSION {version}"),
         ControlRecord::KRaftVoters { count } => format!("KRAFT_VOTERS {count} voters"),
+        ControlRecord::Unknown(FILLER) => "FILLER".into(),
         ControlRecord::Unknown(kind) => format!("UNKNOWN type {kind}"),
     }
 }
@@ -358,11 +400,60 @@ fn printable(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_format::{CleanupPolicy, LoggedVoter, filler_batch, voters_batch};
+    use quorate_raft::{DirectoryId, Epoch, Offset, ReplicaKey};
 
     fn testdata(name: &str) -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("format/testdata")
             .join(name)
+    }
+
+    #[test]
+    fn voters_record_shows_its_ids_and_tagged_fields() {
+        let key = |id| ReplicaKey {
+            id,
+            directory_id: DirectoryId([7; 16]),
+        };
+        let voter = |id| LoggedVoter {
+            key: key(id),
+            listeners: Vec::new(),
+            versions: (0, 1),
+        };
+        let dumped =
+            |record: &LoggedVoters| control(&voters_batch(Offset(1), Epoch(1), 0, false, record));
+        let mut record = LoggedVoters {
+            voters: vec![voter(4), voter(5)],
+            ..LoggedVoters::default()
+        };
+        assert_eq!(dumped(&record), ["KRAFT_VOTERS 2 voters [4, 5]"]);
+        record.target = vec![key(4), key(6)];
+        record.original = vec![key(4), key(5)];
+        record.cluster_id = Some("one".to_owned());
+        assert_eq!(
+            dumped(&record),
+            ["KRAFT_VOTERS 2 voters [4, 5] target [4, 6] cluster \"one\""]
+        );
+        record.policy = Some(CleanupPolicy::default());
+        assert!(dumped(&record)[0].contains(" cleanup.policy=keep "));
+    }
+
+    #[test]
+    fn settings_refusals_and_fillers_are_named() {
+        assert_eq!(
+            control(&ConditionSettings::default().batch(0)),
+            ["CONDITION_SETTINGS conditions=off conditions.keys.max=16000000"]
+        );
+        let refusal = LoggedRefusal {
+            producer_id: 7,
+            last_sequence: 2,
+            ..LoggedRefusal::default()
+        };
+        assert_eq!(
+            control(&refusal.batch(0)),
+            ["REFUSED_BATCH producer 7 sequences 0 to 2"]
+        );
+        assert_eq!(control(&filler_batch(0)), ["FILLER"]);
     }
 
     #[test]
