@@ -145,6 +145,29 @@ fn every_test_that_the_page_of_cases_names_is_there() {
     assert!(named > 20, "{named} tests named");
 }
 
+/// A test is linked either as a scenario file, or by its name to the source file that defines it.
+#[test]
+fn every_rule_in_the_map_of_kip_595_links_to_its_code_and_test() {
+    let page = Page::read("docs/kip-595.md").text;
+    let is_rule = |line: &&str| line.starts_with("| ") && !line.starts_with("| **");
+    let rows = Vec::from_iter(page.lines().filter(is_rule).skip(1));
+    assert!(rows.len() >= 20, "{} rules", rows.len());
+    for row in rows {
+        let cells = Vec::from_iter(row.split('|'));
+        assert!(cells[3].contains(".rs)"), "{row} links to no code");
+        for link in cells[4].trim().split(", ") {
+            let (name, file) = link.split_once("](../").expect(row);
+            let file = file.trim_end_matches(')');
+            let source = Page::read(file).text;
+            let function = format!("fn {}(", name.trim_matches(['[', '`']));
+            assert!(
+                file.starts_with("engine/raft/testdata/") || source.contains(&function),
+                "{file} has no {function}"
+            );
+        }
+    }
+}
+
 /// Each row of the table links to source files, and the link text names a test in that file.
 #[test]
 fn every_guarantee_names_a_test() {

@@ -113,6 +113,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "A flamegraph of a running node",
         "needs perf",
     ),
+    (
+        "docs/kip-595.md",
+        "A map of KIP-595",
+        "takes a release build of the simulator",
+    ),
     (DEPLOY, "Secured quorum with systemd", PLATFORM),
     (DEPLOY, "Secured quorum with Compose", PLATFORM),
     (DEPLOY, "Secured quorum on Kubernetes", PLATFORM),
