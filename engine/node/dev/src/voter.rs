@@ -14,6 +14,9 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 /// The number of bytes at the end of `log.txt` that are searched for an error message.
 const LOG_SEARCHED_MAX: u64 = 64 << 10;
 
+/// The file in a voter's directory that holds the ID of its running child process.
+const PID_FILE: &str = "pid";
+
 /// The minimum number of CPUs at which voters are no longer pinned.
 const CPUS_ENOUGH: usize = 4;
 
@@ -85,6 +88,8 @@ impl VoterProcess {
         let child = command.spawn().map_err(DevError::io("run", program))?;
         // Pin the child right away, so that the threads it spawns inherit the affinity.
         keep_to_one_cpu(Some(Pid::from_child(&child)), plan.id);
+        // The file is only a convenience, so a full disk must not prevent the start.
+        let _ = fs::write(plan.dir.join(PID_FILE), format!("{}\n", child.id()));
         Ok(Self {
             plan,
             child,
@@ -110,6 +115,10 @@ impl VoterProcess {
         }
         // This could fail only if something else had reaped the child, which nothing does.
         self.ended = self.child.try_wait().ok().flatten();
+        if self.ended.is_some() {
+            // Another process can get this ID from now on.
+            let _ = fs::remove_file(self.plan.dir.join(PID_FILE));
+        }
         self.ended
     }
 

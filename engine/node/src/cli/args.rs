@@ -250,8 +250,9 @@ voters gracefully. A voter that is killed stays down until you restart it with -
 All voters listen on 127.0.0.1. By default, voter 1 uses port 9092 for clients, 9192 for peers and
 9242 for its status page. Each further voter adds 1 to these ports, and --base-port shifts them all.
 
-Voter K keeps its data, server.properties and log.txt in DIR/voter-K. Any file system is accepted,
-with a warning if it may lose records, as tmpfs does.
+Voter K keeps its data, server.properties and log.txt in DIR/voter-K. Unless it runs with --only,
+its process id is in the file pid there. Any file system is accepted, with a warning if it may lose
+records, as tmpfs does.
 
 Examples:
   quorate dev                      three voters, with a live table

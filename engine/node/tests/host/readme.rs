@@ -1,7 +1,7 @@
 //! Runs the README's commands as they are written, in order.
 //!
 //! The commands run in their own network and PID namespaces, so the default ports are free and
-//! `pkill` cannot reach another test's voters.
+//! no voter outlives the test.
 
 use crate::common::{QUORATE, TestResult, run, s, scratch_dir, skip, succeeds};
 use quorate_testbed::MachineLock;
@@ -30,14 +30,19 @@ fn in_script(line: &str) -> String {
         // Skip cargo, because the binary is already built and `.ci/run` runs the tests.
         ["cargo", _] => String::new(),
         ["quorate", "dev"] => {
-            let is_up = "curl -fs --noproxy '*' http://127.0.0.1:9242/readyz";
-            format!("{command} > /dev/null &\n{}", until(is_up))
+            let port = if command.ends_with("--only 3") {
+                9244
+            } else {
+                9242
+            };
+            let is_up = format!("curl -fs --noproxy '*' http://127.0.0.1:{port}/readyz");
+            format!("{command} > /dev/null &\n{}", until(&is_up))
         }
         // A killed process holds its directory lock until it has exited.
-        ["pkill", _] => {
-            let pattern = command.rsplit(' ').next().unwrap_or_default();
+        ["kill", _] => {
+            let pid = command.trim_start_matches("kill -9 ");
             format!(
-                "killed=$(pgrep -f '^[^ ]*quorate .*{pattern}')\n{command}\n\
+                "killed={pid}\n{command}\n\
                  while kill -0 $killed 2> /dev/null; do sleep 0.05; done"
             )
         }
@@ -85,8 +90,8 @@ pub fn the_commands_of_the_readme_work_in_their_order() -> TestResult {
             .current_dir(&dir);
         command
     };
-    if let Err(reason) = succeeds(&mut isolated("command -v pkill")) {
-        return skip(&format!("namespaces, ip and pkill ({reason})"));
+    if let Err(reason) = succeeds(&mut isolated("command -v curl")) {
+        return skip(&format!("namespaces, ip and curl ({reason})"));
     }
     let readme = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../README.md"))?;
     let blocks = readme.split("```sh\n").skip(1);

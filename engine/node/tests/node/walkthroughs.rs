@@ -380,17 +380,6 @@ impl Machine {
     }
 }
 
-/// Finds a process whose command line contains `words`.
-fn process_with(words: &str) -> Running {
-    let entries = fs::read_dir("/proc").expect("processes");
-    let ids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    let mut with_words = ids.filter(|id: &i32| {
-        let line = fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
-        String::from_utf8_lossy(&line).contains(words)
-    });
-    Running::new(with_words.next().expect(words))
-}
-
 #[test]
 fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
     let cluster = Arc::new(cluster()?);
@@ -417,21 +406,18 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
     let page = get(&format!("127.0.0.1:{}", base + 9242 - 9092), "/").expect("a page");
     assert_eq!(page.status, 200);
 
-    // The README's pattern would find voters of other tests as well.
-    let pattern = "voter-1/server.properties";
-    let first = kill.code.lines().next();
-    assert_eq!(first, Some(&*format!("pkill -9 -f {pattern}")));
-    let path = machine.dir.join("quorate-data").join(pattern);
-    let voter = process_with(&path.to_string_lossy());
-    let printed = machine.run(&kill.code.replace(
-        &format!("pkill -9 -f {pattern}"),
-        &format!("kill -9 {}", voter.pid()),
-    ));
+    let pid_file = machine.dir.join("quorate-data/voter-3/pid");
+    let voter = Running::new(fs::read_to_string(&pid_file)?.trim().parse()?);
+    let printed = machine.run(&kill.code);
     assert!(printed.ends_with("red"), "{printed}");
     wait_for("the voter is gone", || (!voter.is_running()).then_some(()));
+    wait_for("its pid file is gone", || {
+        (!pid_file.exists()).then_some(())
+    });
     machine.run(&start_again.code);
     machine.run_until_done(&format!(
-        "quorate get color --bootstrap-server 127.0.0.1:{base}"
+        "quorate get color --bootstrap-server 127.0.0.1:{}",
+        base + 2
     ));
     machine.stop();
     Ok(())
