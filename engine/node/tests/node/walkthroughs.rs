@@ -407,7 +407,8 @@ fn the_readme_starts_a_quorum_that_survives_a_kill() -> TestResult {
     assert_eq!(page.status, 200);
 
     let pid_file = machine.dir.join("quorate-data/voter-3/pid");
-    let voter = Running::new(fs::read_to_string(&pid_file)?.trim().parse()?);
+    let pid = fs::read_to_string(&pid_file)?;
+    let voter = Running::new(pid.trim().parse().expect("a process id"));
     let printed = machine.run(&kill.code);
     assert!(printed.ends_with("red"), "{printed}");
     wait_for("the voter is gone", || (!voter.is_running()).then_some(()));
