@@ -159,6 +159,9 @@ impl Supervisor {
             self.dir.display()
         );
         self.print_line(&greeting)?;
+        if cfg!(debug_assertions) {
+            self.print_line("this is a debug build; to measure its speed, build with --release")?;
+        }
         if let Some(path) = self.client_file() {
             let lines = fs::read_to_string(&path).map_err(DevError::io("read", &path))?;
             let path = path.display();

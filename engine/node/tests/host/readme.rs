@@ -23,7 +23,7 @@ mount --bind hosts /etc/hosts
 /// Translates a README line into shell code. Like a human reader, the code waits until a server is
 /// ready before it continues.
 fn in_script(line: &str) -> String {
-    let line = line.replace("cargo run --release --", "quorate");
+    let line = line.replace("cargo run --", "quorate");
     let command = line.split(" #").next().unwrap_or_default().trim();
     let until = |ready: &str| format!("until {ready}; do kill -0 $!; sleep 0.1; done");
     match command.split(' ').take(2).collect::<Vec<_>>()[..] {

@@ -29,6 +29,8 @@ fn without_a_terminal_dev_names_the_leader_the_addresses_and_how_to_stop() -> Te
     {
         said.push(lines.next().expect("more to say").expect("text"));
     }
+    let names_debug_build = said.iter().any(|line| line.contains("a debug build"));
+    assert_eq!(names_debug_build, cfg!(debug_assertions));
     let last = &said[said.len() - 3..];
     assert!(last[0].starts_with("voter 1 leads epoch"), "{last:?}");
     let address = format!("clients connect to 127.0.0.1:{}", cluster.base_port());
